@@ -299,8 +299,14 @@ static void units_more_put(struct answer *answer, enum dns_part part)
 
 /* An extended error tells a person with dig why the answer is REFUSED (RFC 8914 4.19). */
 enum { EDE_PROHIBITED = 18 };
-static const char ede_text[] = "the DNS token lacks read permission for this query";
-enum { EDE_SIZE = 2 + sizeof ede_text - 1 };
+
+/* Returns the text of the extended error of a denied @plan. */
+static struct slice ede_text(const struct dns_plan *plan)
+{
+    return plan->denial.len > 0
+               ? slice_of((const char *)plan->text + plan->denial.at, plan->denial.len)
+               : SLICE_LIT("the DNS token lacks read permission for this query");
+}
 
 /* @plan may be NULL. */
 static size_t opt_size(const struct dns_zone *zone,
@@ -309,7 +315,7 @@ static size_t opt_size(const struct dns_zone *zone,
 {
     size_t ecs = query->ecs_len == 0 ? 0u : 4u + query->ecs_len;
     size_t nsid = !query->nsid ? 0u : 4u + zone->nsid_len;
-    size_t ede = plan != NULL && plan->denied ? 4u + EDE_SIZE : 0u;
+    size_t ede = plan != NULL && plan->denied ? 6u + ede_text(plan).len : 0u;
     return !query->edns ? 0u : DNS_OPT_SIZE + ecs + nsid + ede;
 }
 
@@ -343,9 +349,9 @@ static void opt_put(const struct dns_zone *zone,
     }
     if (plan != NULL && plan->denied) {
         dns_out_u16(out, DNS_OPTION_EDE);
-        dns_out_u16(out, EDE_SIZE);
+        dns_out_u16(out, (uint16_t)(2 + ede_text(plan).len));
         dns_out_u16(out, EDE_PROHIBITED);
-        dns_out_bytes(out, ede_text, sizeof ede_text - 1);
+        dns_out_bytes(out, ede_text(plan).p, ede_text(plan).len);
     }
 }
 

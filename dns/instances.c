@@ -395,9 +395,14 @@ static void chase_query(struct lookup *lookup,
     lookup_dep_add(lookup, REG_W_QUERIES, slice_of(NULL, 0));
     if (reg_prepared_begin(&run, lookup->rd, ask->name, NULL) == 0) {
         const struct reg_prepared *outer = lookup->authorizing_query;
-        lookup_read_as_query(lookup, &run.q);
-        chase_service(lookup, part, ask, &run.q, depth);
-        lookup_read_as_query(lookup, outer); /* the reader may have evicted its compiled rules */
+        const enum prepared_fault fault = lookup_read_as_query(lookup, &run.q);
+        if (fault == PREPARED_TOKEN_WORKS) {
+            chase_service(lookup, part, ask, &run.q, depth);
+        } else if (part == DNS_PART_ANSWER) {
+            lookup->n_broken_aliases++;
+            lookup->broken_alias = lookup_describe_fault(lookup, &run.q, fault);
+        }
+        (void)lookup_read_as_query(lookup, outer); /* the reader may have evicted its rules */
     }
     reg_prepared_end(&run);
 }

@@ -408,10 +408,17 @@ static void plan_query(struct lookup *lookup)
     if (given != NULL || reg_prepared_begin(&run, lookup->rd, lookup->ask->name, NULL) == 0) {
         lookup->prepared = &run.q;
         lookup->ttl = prepared_ttl(lookup, &run.q);
-        lookup_read_as_query(lookup, &run.q);
-        lookup_near_begin(lookup, run.q.near, &from);
-        plan_service(lookup);
-        lookup_read_as_query(lookup, NULL);
+        const enum prepared_fault fault = lookup_read_as_query(lookup, &run.q);
+        if (fault == PREPARED_TOKEN_WORKS) {
+            lookup_near_begin(lookup, run.q.near, &from);
+            plan_service(lookup);
+        } else {
+            const struct prepared_text reason = lookup_describe_fault(lookup, &run.q, fault);
+            lookup_refuse_query(lookup, &reason);
+            lookup->builder->head.fails_over =
+                fault == PREPARED_TOKEN_DENIED && prepared_fails_over(&run.q);
+        }
+        (void)lookup_read_as_query(lookup, NULL);
         lookup->prepared = NULL;
         /* As in Consul, where the order of the instances may depend on the client. */
         lookup->builder->head.for_subnet = lookup->builder->head.rcode == DNS_RCODE_NOERROR;
@@ -728,6 +735,9 @@ struct dns_plan *dns_lookup(const struct dns_lookup_context *context,
     reg_read_begin(context->rd);
     (void)reg_read_as(context->rd, context->as); /* until the bracket ends */
     lookup_plan(&lookup);
+    if (lookup.n_broken_aliases > 0 && lookup.n_broken_aliases >= dns_plan_units(lookup.builder)) {
+        lookup_refuse_query(&lookup, &lookup.broken_alias); /* a lone CNAME is an empty result */
+    }
     if (context->zone->options.client != NULL) {
         deps->gap = lookup_find_gap(&lookup);
     }

@@ -5,9 +5,7 @@
 
 #include "base/clock.h"
 #include "base/encoding.h"
-#include "registry/acl/acl_grant.h"
 #include "registry/acl/acl_mode.h"
-#include "registry/prepared/prepared_token.h"
 #include "registry/wan_address.h"
 
 void lookup_dep_add(struct lookup *lookup, enum reg_watch_kind kind, struct slice name)
@@ -41,33 +39,48 @@ bool lookup_may_search(struct lookup *lookup)
     return true;
 }
 
-void lookup_read_as_query(struct lookup *lookup, const struct reg_prepared *prepared)
+enum prepared_fault lookup_read_as_query(struct lookup *lookup, const struct reg_prepared *prepared)
 {
+    const struct dns_options *options = &lookup->zone->options;
     lookup->authorizing_query = prepared;
     (void)reg_read_as(lookup->rd, lookup->as);
-    if (prepared == NULL || prepared->token.len == 0) {
-        return;
-    }
-    const struct acl_config *config = lookup->zone->options.acl;
-    const struct acl_mode mode =
-        config == NULL ? (struct acl_mode){0} : acl_mode(lookup->rd, config);
-    if (!mode.on) {
-        return;
+    if (prepared == NULL || prepared->token.len == 0 || options->acl == NULL ||
+        !acl_mode(lookup->rd, options->acl).on) {
+        return PREPARED_TOKEN_WORKS;
     }
     lookup_dep_add(lookup, REG_W_ACL_TOKENS, slice_of(NULL, 0));
     lookup_dep_add(lookup, REG_W_ACL_POLICIES, slice_of(NULL, 0));
     lookup_dep_add(lookup, REG_W_ACL_ROLES, slice_of(NULL, 0));
-    struct reg_acl token;
-    const struct slice accessor = prepared_token_accessor(lookup->rd, config, prepared);
-    if (reg_acl_find(lookup->rd, REG_ACL_TOKEN, accessor, &token) && token.expires_ns != 0) {
+    const struct prepared_access access =
+        prepared_access_check(lookup->rd, options->acl, prepared, slice_str(options->datacenter),
+                              lookup->ask->definition != NULL, clock_wall_ns());
+    if (access.expires) {
         lookup->deps->asker = true; /* nothing tells when it expires */
     }
-    const struct acl *acl =
-        acl_of_accessor(lookup->rd, accessor, slice_str(lookup->zone->options.datacenter),
-                        mode.allow, clock_wall_ns());
-    if (acl != NULL) {
-        (void)reg_read_as(lookup->rd, acl);
+    if (access.fault == PREPARED_TOKEN_DENIED) {
+        lookup_dep_add(lookup, REG_W_SERVICE, prepared->service);
     }
+    if (access.acl != NULL) {
+        (void)reg_read_as(lookup->rd, access.acl);
+    }
+    return access.fault;
+}
+
+struct prepared_text lookup_describe_fault(const struct lookup *lookup,
+                                           const struct reg_prepared *prepared,
+                                           enum prepared_fault fault)
+{
+    return prepared_access_describe(prepared, fault, slice_str(lookup->zone->options.datacenter));
+}
+
+void lookup_refuse_query(struct lookup *lookup, const struct prepared_text *reason)
+{
+    enum { REASON_MAX = 128 }; /* it must fit in 512 bytes with any question and options */
+    struct dns_plan_builder *builder = lookup->builder;
+    dns_plan_begin(builder, DNS_RCODE_REFUSED);
+    builder->head.denied = true;
+    builder->head.denial = dns_plan_ref(builder, (const uint8_t *)reason->text,
+                                        strnlen(reason->text, REASON_MAX), DNS_SUFFIX_ROOT);
 }
 
 /* ---- names ---- */

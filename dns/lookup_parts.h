@@ -8,6 +8,7 @@
 #include "dns/lookup.h"
 #include "dns/place.h"
 #include "registry/catalog/coord.h"
+#include "registry/prepared/prepared_access.h"
 #include "registry/prepared/prepared_run.h"
 
 struct lookup {
@@ -29,6 +30,9 @@ struct lookup {
     uint64_t subject;                 /* for the plan: the service that was asked for */
     struct buf node_addresses;        /* lookup_translate() */
     struct buf instance_addresses;
+    /* The CNAME answers that lead to a query whose token does not work, and the last reason. */
+    unsigned n_broken_aliases;
+    struct prepared_text broken_alias;
 };
 
 /* Gives @node and @instance, which may be NULL, their WAN addresses if the question asks for them.
@@ -44,8 +48,15 @@ void lookup_dep_add(struct lookup *lookup, enum reg_watch_kind kind, struct slic
 bool lookup_may_search(struct lookup *lookup);
 
 /* Applies the token that is stored in @prepared to the following reads. If @prepared is NULL or has
- * no token, applies the DNS token. @prepared is borrowed until the next call. */
-void lookup_read_as_query(struct lookup *lookup, const struct reg_prepared *prepared);
+ * no token, applies the DNS token. @prepared is borrowed until the next call. Returns why the
+ * stored token does not work, if so. */
+enum prepared_fault lookup_read_as_query(struct lookup *lookup, const struct reg_prepared *prepared);
+/* Begins the plan anew as REFUSED, with the @reason from prepared_access_describe(). */
+void lookup_refuse_query(struct lookup *lookup, const struct prepared_text *reason);
+/* Returns the reason for the @fault of @prepared. */
+struct prepared_text lookup_describe_fault(const struct lookup *lookup,
+                                           const struct reg_prepared *prepared,
+                                           enum prepared_fault fault);
 
 /* Dotted @text in front of @suffix. False if that is no DNS name. */
 bool lookup_name_ref(struct lookup *lookup,

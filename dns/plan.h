@@ -90,6 +90,7 @@ struct dns_groups {
 struct dns_plan {
     uint8_t rcode;
     bool denied;             /* the token for DNS may see nothing of the kind: REFUSED */
+    struct dns_ref denial;   /* if not empty, a query's token is denied instead, as this text says */
     bool shuffle;            /* the units may come in any order */
     bool ranked;             /* but those of a lower rank come first */
     bool fails_over;         /* a prepared query without instances, which has other datacenters */

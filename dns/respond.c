@@ -385,7 +385,7 @@ static bool respond_plan_find(struct dns_responder *responder,
         respond_set_from(&responder->ask, query, from);
         *plan = respond_plan_make(responder, responder->rights.as);
     }
-    if (*plan != NULL && (*plan)->denied) {
+    if (*plan != NULL && (*plan)->denied && (*plan)->denial.len == 0) {
         dns_rights_report_refusal(&responder->rights);
     }
     /* Reverse names: where there are recursors, an address that we do not know is theirs. */

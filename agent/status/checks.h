@@ -15,6 +15,8 @@ void status_check_connection(const struct status_options *options);
 void status_check_store(const struct status_options *options,
                         const struct reg_cluster_view *view,
                         struct reg_reader *reader);
+/* The part of it for prepared queries. @reader has an open transaction. */
+void status_check_queries(const struct stats *stats, struct reg_reader *reader);
 
 /* FROM_HOST. @view is NULL on a client agent. */
 void status_check_host(const struct status_options *options, const struct reg_cluster_view *view);

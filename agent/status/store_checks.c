@@ -293,6 +293,7 @@ void status_check_store(const struct status_options *options,
     const struct sync_view syncs = sync_view_of_reader(reader, options->proposer);
     (void)sync_reports_each(&syncs, status_check_sync, NULL); /* nothing is hidden */
     status_check_migration(reader);
+    status_check_queries(options->stats, reader);
     reg_read_end(reader);
 
     if (options->stats->federation != NULL) {

@@ -15,6 +15,7 @@
 #include "base/rand.h"
 #include "registry/acl/acl_grant.h"
 #include "registry/catalog/coord.h"
+#include "registry/prepared/prepared_access.h"
 #include "registry/prepared/prepared_run.h"
 #include "registry/prepared/prepared_token.h"
 #include "registry/query/visibility.h"
@@ -171,6 +172,29 @@ static int query_begin(struct api_req *r,
     return 0;
 }
 
+static struct prepared_access query_access(struct api_req *r, const struct reg_prepared *q)
+{
+    const bool is_from_failover = api_value(r, QUERY_DEFINITION_PARAM).len > 0;
+    return prepared_access_check(r->reader, r->server->acl, q, handler_datacenter(r),
+                                 is_from_failover, clock_wall_ns());
+}
+
+/* Returns NULL unless @q has a token that does not work. Consul's clients compare the first words.
+ */
+static const char *execute_denial(struct api_req *r, const struct reg_prepared *q)
+{
+    const enum prepared_fault fault =
+        r->acl != NULL && q->token.len > 0 ? query_access(r, q).fault : PREPARED_TOKEN_WORKS;
+    if (fault == PREPARED_TOKEN_WORKS) {
+        return NULL;
+    }
+    struct buf *text = api_buf(r);
+    buf_printf(text, "%s: %s; update the query's Token%c",
+               fault == PREPARED_TOKEN_DENIED ? "Permission denied" : "ACL not found",
+               prepared_access_describe(q, fault, handler_datacenter(r)).text, '\0');
+    return buf_ok(text) ? text->p : "ACL not found";
+}
+
 /* For execute and explain: does the query exist, and can it be run? */
 static void find_run(struct api_req *r, struct api_resource *res, struct slice id, bool explain)
 {
@@ -197,7 +221,9 @@ static void find_run(struct api_req *r, struct api_resource *res, struct slice i
         return;
     }
     int rc = query_begin(r, &run, id, &e);
-    const char *denied = rc == 0 && explain ? explain_denial(r, &run.q) : NULL;
+    const char *denied = rc != 0   ? NULL
+                         : explain ? explain_denial(r, &run.q)
+                                   : execute_denial(r, &run.q);
     reg_prepared_end(&run);
     if (!api_find_allowed(res, denied)) {
         return;
@@ -241,9 +267,7 @@ struct row {
 static void read_as_query(struct api_req *r, const struct reg_prepared *q)
 {
     if (r->acl != NULL && q->token.len > 0) {
-        const struct acl *a = acl_of_accessor(
-            r->reader, prepared_token_accessor(r->reader, r->server->acl, q), handler_datacenter(r),
-            acl_mode(r->reader, r->server->acl).allow, clock_wall_ns());
+        const struct acl *a = query_access(r, q).acl;
         (void)reg_read_as(r->reader, a != NULL ? a : api_empty_acl(r));
     }
 }

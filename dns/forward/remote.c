@@ -3,7 +3,7 @@
 
 #include "registry/acl/acl_replica.h"
 
-enum { RCODE_OFFSET = 3, RCODE_MASK = 0x0f };
+enum { RCODE_OFFSET = 3, RCODE_MASK = 0x0f, RCODE_REFUSED = 5 };
 
 static void remote_release(struct dns_remote *remote)
 {
@@ -11,6 +11,7 @@ static void remote_release(struct dns_remote *remote)
         explicit_bzero(remote->message.p, remote->message.len); /* it has a token */
     }
     buf_fini(&remote->message);
+    buf_fini(&remote->refusal);
     prepared_failover_fini(&remote->failover);
 }
 
@@ -41,11 +42,18 @@ static void remote_on_response(struct dns_forward_wait *wait, int status, struct
     const bool fails_over = remote->failover.definition.len > 0;
     const bool is_usable =
         status == 0 && (!fails_over || ((uint8_t)response.p[RCODE_OFFSET] & RCODE_MASK) == 0);
+    if (status == 0 && !is_usable && remote->refusal.len == 0 &&
+        ((uint8_t)response.p[RCODE_OFFSET] & RCODE_MASK) == RCODE_REFUSED) {
+        buf_add_slice(&remote->refusal, response);
+    }
     if (!is_usable && remote_fail_over(remote)) {
         return;
     }
+    struct buf refusal = remote->refusal;
+    remote->refusal = (struct buf)BUF_INIT;
     remote_release(remote);
-    remote->done(remote, is_usable ? response : slice_of(NULL, 0)); /* it may free @remote */
+    remote->done(remote, is_usable ? response : buf_slice(&refusal)); /* it may free @remote */
+    buf_fini(&refusal);
 }
 
 /* A local token would be unknown in the other datacenter, and must not leave this one. */

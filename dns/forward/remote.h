@@ -10,12 +10,14 @@
 /* It lives in the memory of the caller, who sets `done`. */
 struct dns_remote {
     /* Runs once, from the loop. @response is valid during the call. It is empty if the datacenter
-     * did not respond, or if no datacenter of a failover had instances. */
+     * did not respond, or if no datacenter of a failover had instances. But if one of them has
+     * refused the query's token, it is that refusal. */
     void (*done)(struct dns_remote *remote, struct slice response);
     /* Private. */
     struct dns_datacenters *datacenters;
     struct prepared_failover failover;
     struct buf message;
+    struct buf refusal;
     bool is_udp;
     struct dns_forwarder *forwarder;
     struct dns_forward_wait wait;

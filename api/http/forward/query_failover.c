@@ -1,9 +1,12 @@
 /* The response has the headers of the local one. Its body comes from the last datacenter that has
- * responded, as in Consul, with the number of attempts in Failovers. */
+ * responded, as in Consul, with the number of attempts in Failovers. If no datacenter has
+ * instances and one has rejected the query's token, the response is the first such error. */
 #include "api/http/forward/query_failover.h"
 
 #include "api/http/forward/datacenter_pool.h"
+#include "api/http/request/response.h"
 #include "base/encoding.h"
+#include "registry/prepared/prepared_access.h"
 #include "registry/prepared/prepared_failover.h"
 #include "registry/routes/route_json.h"
 
@@ -16,8 +19,13 @@ struct query_failover {
     struct forward_external external;
     struct answer *local;
     struct buf *body;
+    struct buf *denial; /* empty unless a datacenter has rejected the query's token */
     unsigned attempts;
 };
+
+/* The beginnings of the errors about the query's token. */
+#define TOKEN_DENIED SLICE_LIT("Permission denied: " PREPARED_FAULT_PREFIX)
+#define TOKEN_MISSING SLICE_LIT("ACL not found: " PREPARED_FAULT_PREFIX)
 
 bool query_failover_applies(const struct request *r)
 {
@@ -38,16 +46,28 @@ static bool failover_is_empty(struct slice body)
     return !rj_next(&all, NULL, &first);
 }
 
-static void failover_respond(struct query_failover *failover)
+/* Returns a response with the status 200 and without a body. */
+static struct answer *failover_new_answer(const struct query_failover *failover)
 {
-    const struct slice body = buf_slice(failover->body);
+    if (failover->local->status != 200) {
+        struct answer *answer = response_new(200, "application/json");
+        response_add_index(failover->request, answer, 1);
+        return answer;
+    }
     struct answer *answer = must(answer_new());
-    struct rj_value count;
     answer->routed = true;
     answer->meta = failover->local->meta;
     answer->stale = failover->local->stale;
     answer->index = failover->local->index;
     buf_add_slice(&answer->head, buf_slice(&failover->local->head));
+    return answer;
+}
+
+static void failover_respond(struct query_failover *failover)
+{
+    const struct slice body = buf_slice(failover->body);
+    struct answer *answer = failover_new_answer(failover);
+    struct rj_value count;
     if (rj_member(body, "Failovers", &count)) {
         const size_t at = (size_t)(count.raw.p - body.p);
         buf_add(&answer->body, body.p, at);
@@ -63,6 +83,11 @@ static void failover_respond(struct query_failover *failover)
 static void failover_try_next(struct query_failover *failover)
 {
     const struct slice datacenter = prepared_failover_next(&failover->plan);
+    if (datacenter.len == 0 && failover->denial->len > 0) {
+        api_reply_error(&failover->request->pub, 403, "%.*s",
+                        SLICE_ARGS(buf_slice(failover->denial)));
+        return;
+    }
     if (datacenter.len == 0) {
         failover_respond(failover);
         return;
@@ -82,6 +107,11 @@ static void failover_on_response(struct forward_external *external,
 {
     struct query_failover *failover = container_of(external, struct query_failover, external);
     const bool succeeded = response->http.status == 200 && buf_ok(&response->http.body);
+    const struct slice text = buf_slice(&response->http.body);
+    if (response->http.status == 403 && failover->denial->len == 0 &&
+        (slice_starts(text, TOKEN_DENIED) || slice_starts(text, TOKEN_MISSING))) {
+        buf_add_slice(failover->denial, text);
+    }
     if (succeeded) {
         const struct buf previous = *failover->body;
         *failover->body = response->http.body;
@@ -104,14 +134,17 @@ static void failover_free(void *arg)
 
 static void failover_on_local_answer(struct request *r, struct answer *local)
 {
-    if (local->status != 200 || r->exchange == NULL ||
-        !failover_is_empty(buf_slice(&local->body))) {
+    /* A token without permissions here can have them in another datacenter. */
+    const struct slice body = buf_slice(&local->body);
+    const bool is_denied = local->status == 403 && slice_starts(body, TOKEN_DENIED);
+    if (r->exchange == NULL || !(is_denied || (local->status == 200 && failover_is_empty(body)))) {
         request_respond(r, local);
         return;
     }
     struct query_failover *failover = api_alloc(&r->pub, sizeof *failover);
     struct buf *param = api_buf(&r->pub);
     *failover = (struct query_failover){.request = r, .local = local, .body = api_buf(&r->pub)};
+    failover->denial = api_buf(&r->pub);
     api_at_end(&r->pub, failover_free, failover);
     prepared_failover_init(&failover->plan, r->pub.reader, r->pub.server->acl,
                            r->pub.server->federation,
@@ -120,7 +153,7 @@ static void failover_on_local_answer(struct request *r, struct answer *local)
         request_respond(r, answer_ref(local));
         return;
     }
-    buf_add_slice(failover->body, buf_slice(&local->body));
+    buf_add_slice(is_denied ? failover->denial : failover->body, body);
     struct buf *text = api_buf(&r->pub);
     base64_add(text, buf_slice(&failover->plan.definition));
     buf_add_str(param, QUERY_DEFINITION_PARAM "=");

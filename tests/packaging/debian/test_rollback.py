@@ -115,7 +115,8 @@ class Site:
         node.put("/v1/agent/service/maintenance/removed?enable=true")
         node.put("/v1/agent/service/deregister/removed")
         self.instances.add(name)
-        token = node.create_token('service_prefix "" { policy = "read" }')
+        rules = 'service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }'
+        token = node.create_token(rules)
         self.tokens.append(token)
         query = {"Name": name, "Token": token, "Service": {"Service": "consul"}}
         self.queries.append(node.call("POST", "/v1/query", query)["ID"])

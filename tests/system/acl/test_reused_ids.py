@@ -190,7 +190,9 @@ def test_a_query_does_not_run_with_the_next_holder_of_an_accessor(node):
     query = {"Name": "servers", "Service": {"Service": "consul"}, "Token": token["SecretID"]}
     node.call("POST", "/v1/query", query)
     node.delete(f"/v1/acl/token/{token['AccessorID']}")
-    for field, count in [("AccessorID", 0), ("SecretID", 1)]:
+    for field, status in [("AccessorID", 403), ("SecretID", 200)]:
         policies = [{"Name": "global-management"}]
         node.put("/v1/acl/token", {field: token[field], "Policies": policies})
-        assert len(node.get("/v1/query/servers/execute", token=None)["Nodes"]) == count
+        response = node.request("GET", "/v1/query/servers/execute", token=None)
+        assert response.status == status
+    assert len(response.json()["Nodes"]) == 1

@@ -144,7 +144,8 @@ def decisions(model, node):
         yield f"{secret} writes web", bool(writes), may(secret, "web")
         own = allowed(node, "GET", "/v1/acl/token/self", secret) or {}
         yield f"accessor of {secret}", own.get("AccessorID"), model.token(secret).get("AccessorID")
-    found = node.get("/v1/query/db/execute", token=None)["Nodes"]
+    executed = node.request("GET", "/v1/query/db/execute", token=None)
+    found = executed.status != 403 and executed.json()["Nodes"]
     yield "the query", bool(found), may(QUERY_SECRET, "db", "read")
     for secret, name, kind in [(DNS_SECRET, "web", "service"), (QUERY_SECRET, "db", "query")]:
         records = lookup(node, f"{name}.{kind}.consul")[1]

@@ -61,6 +61,14 @@ def test_query_returns_its_token(secured, token):
     assert secured.get(f"/v1/query/{query}")[0]["Token"] == token
 
 
+@row("Query whose token cannot read the service, or is rejected in a failover")
+def test_query_with_a_token_without_permissions_fails(secured):
+    body = {"Name": "blind", "Token": empty_token(secured), "Service": {"Service": "consul"}}
+    secured.call("POST", "/v1/query", body)
+    response = secured.request("GET", "/v1/query/blind/execute")
+    assert response.status == 403 and 'prepared query "blind"' in response.text
+
+
 @row("Permission denied message")
 def test_denial_names_the_missing_rule(secured):
     response = secured.request("PUT", "/v1/kv/app/a", token=empty_token(secured))

@@ -220,7 +220,7 @@ def test_fields_of_newer_versions(server, variable):
     [stored] = node.get(f"/v1/kv/{entry['Key']}")
     assert (stored["Value"], stored["Flags"]) == ("/wA=", 2**64 - 1)
     assert node.get("/v1/catalog/node/remote") is None
-    assert node.get("/v1/query/q/execute")["Nodes"] == []  # it does not run as its caller
+    assert node.request("GET", "/v1/query/q/execute").status == 403  # it does not run as its caller
 
 
 def test_the_report_names_each_object_that_cannot_be_carried(module_node):

@@ -1,0 +1,181 @@
+"""A prepared query whose stored token no longer works is an error that names the query."""
+
+import dns.edns
+import dns.rcode
+import pytest
+
+from tests.support.clock_shim import Clocks
+from tests.support.harness import MANAGEMENT_TOKEN, client_options, until
+from tests.system.acl.acl_dns import set_dns_token
+from tests.system.datacenters.federation import (
+    lookup,
+    register,
+    secondary,
+    settings,
+    wait_federated,
+    wait_known,
+)
+from tests.system.status.problems import problems, wait_problem, wait_resolved
+
+READ_NODES = 'node_prefix "" { policy = "read" } '
+READ_CATALOG = READ_NODES + 'service_prefix "" { policy = "read" }'
+FOUND = ("NOERROR", ["10.0.0.1"])
+MISSING, DENIED = "ACL not found", "Permission denied"
+
+
+def create_token(node, name, rules=READ_CATALOG, datacenters=None, **fields):
+    policy = node.put("/v1/acl/policy", {"Name": name, "Rules": rules, "Datacenters": datacenters})
+    return node.put("/v1/acl/token", {"Policies": [{"ID": policy["ID"]}], **fields})
+
+
+def set_rules(node, token, rules):
+    policy = token["Policies"][0]
+    node.put(f"/v1/acl/policy/{policy['ID']}", {"Name": policy["Name"], "Rules": rules})
+
+
+def create_query(node, name, token, service="web", failover=None, **fields):
+    query = {"Name": name, "Token": token["SecretID"], **fields}
+    query["Service"] = {"Service": service, "Failover": failover}
+    return node.call("POST", "/v1/query", query)["ID"]
+
+
+def execute(node, name):
+    return node.request("GET", f"/v1/query/{name}/execute")
+
+
+def assert_works(node, name):
+    until(f"the instance of {name}", lambda: lookup(node, f"{name}.query.consul") == FOUND)
+    response = execute(node, name)
+    assert response.headers["Content-Type"] == "application/json"
+    assert len(response.json()["Nodes"]) == 1
+
+
+def extended_error(node, name, kind="A"):
+    response = node.query(name, kind, use_edns=0)
+    assert response.rcode() == dns.rcode.REFUSED and not response.answer
+    return next(each.text for each in response.options if each.otype == dns.edns.EDE)
+
+
+def assert_fails(node, name, status, reason):
+    until(f"the failure of {name}", lambda: execute(node, name).status == 403)
+    assert execute(node, name).text.startswith(f"{status}: {reason}; ")
+    for kind in ("A", "SRV"):
+        assert extended_error(node, f"{name}.query.consul", kind) == reason
+
+
+def start_server(server, **options):
+    node = server(acl=True, **options)
+    set_dns_token(node, node.create_token(READ_CATALOG))
+    register(node, "web", "10.0.0.1")
+    return node
+
+
+def test_every_path_names_the_query_and_not_the_dns_token(server, client_agent):
+    node = start_server(server)
+    agent = client_agent([node], acl=True, config={"acl": {"tokens": {"agent": node.token}}})
+    set_dns_token(agent, node.create_token(READ_CATALOG))
+    token = create_token(node, "team")
+    query_id = create_query(node, "front", token)
+    template = {"Type": "name_prefix_match"}
+    create_query(node, "any-", token, "${name.suffix}", Template=template)
+    register(node, "alias", "10.0.0.2", Address="front.query.consul")
+
+    def assert_all_fail(status, reason):
+        for each in (node, agent):
+            front = f'the token of prepared query "front" {reason} in dc1'
+            assert_fails(each, "front", status, front)
+            assert_fails(each, "any-web", status, front.replace("front", "any-"))
+            assert extended_error(each, "alias.service.consul") == front
+            assert lookup(each, "web.service.consul") == FOUND
+
+    for each in (node, agent):
+        assert_works(each, "front")
+        assert_works(each, "any-web")
+    set_rules(node, token, READ_NODES)
+    assert_all_fail(DENIED, "lacks service:read or node:read")
+    set_rules(node, token, READ_CATALOG)
+    assert_works(agent, "front")
+    node.delete(f"/v1/acl/token/{token['AccessorID']}")
+    assert_all_fail(MISSING, "does not exist")
+
+    assert wait_problem(node, "query_token", Subject="front")["Severity"] == "warning"
+    node.wait_logged("Problem found", "condition=query_token", "front")
+    for each in (node, agent):
+        assert "dns_token" not in [problem["Condition"] for problem in problems(each)]
+    repaired = {"Name": "front", "Token": node.token, "Service": {"Service": "web"}}
+    node.put(f"/v1/query/{query_id}", repaired)
+    assert_works(agent, "front")
+
+
+def test_a_token_for_some_services(server):
+    node = start_server(server)
+    register(node, "db", "10.0.0.3")
+    token = create_token(node, "team", READ_NODES + 'service "web" { policy = "read" }')
+    create_query(node, "upper", token, "WEB")
+    create_query(node, "any-", token, "${name.suffix}", Template={"Type": "name_prefix_match"})
+    create_query(node, "other", token, "db")
+    assert_works(node, "upper")
+    assert_works(node, "any-web")
+    index = node.request("GET", "/v1/query").headers["X-Consul-Index"]
+    assert len(node.get(f"/v1/query/upper/execute?at={index}")["Nodes"]) == 1
+    assert lookup(node, "any-db.query.consul") == ("NXDOMAIN", [])
+    reason = 'the token of prepared query "other" lacks service:read or node:read in dc1'
+    assert_fails(node, "other", DENIED, reason)
+
+
+def test_an_expired_token_of_a_query_without_a_name(server, tmp_path):
+    clocks = Clocks(tmp_path)
+    node = start_server(server, env=clocks.env)
+    session = node.put("/v1/session/create", {"Checks": []})["ID"]
+    query_id = create_query(node, "", create_token(node, "a", ExpirationTTL="1h"), Session=session)
+    assert_works(node, query_id)
+    clocks.set_wall(3700)
+    until("the expiry", lambda: execute(node, query_id).status == 403)
+    assert execute(node, query_id).text.startswith(MISSING)
+    assert f'"{query_id[:8]}..."' in extended_error(node, f"{query_id}.query.consul")
+    wait_problem(node, "query_token", Subject=f"{query_id[:8]}...")
+    assert query_id not in node.log() + str(problems(node))
+    node.delete(f"/v1/query/{query_id}")
+    wait_resolved(node, "query_token")
+
+
+def test_the_longest_error_fits_in_a_small_response(server):
+    node = start_server(server, config={"datacenter": "d" * 60})
+    name = ".".join(["n" * 59] * 4)
+    create_query(node, name, create_token(node, "nothing", READ_NODES))
+    options = [dns.edns.ECSOption("2001:db8::1", 128), dns.edns.GenericOption(dns.edns.NSID, b"")]
+    response = node.query(f"{name}.query.consul", use_edns=0, payload=512, options=options)
+    assert response.rcode() == dns.rcode.REFUSED and len(response.options) == 3
+
+
+@pytest.mark.ci
+def test_failover(server):
+    primary = start_server(server, config=settings("dc1"))
+    node = server(**secondary("dc2", primary))
+    options = client_options(node, acl=True, config={"datacenter": "dc2"})
+    options["config"]["acl"] = {"tokens": {"agent": MANAGEMENT_TOKEN}}
+    agent = server(**options)
+    wait_federated(primary, node)
+    tokens = {
+        "global": create_token(primary, "global"),
+        "remote": create_token(primary, "remote", datacenters=["dc1"]),
+        "local": create_token(node, "local", Local=True),
+    }
+    for name, token in tokens.items():
+        wait_known(node, token["SecretID"])
+        create_query(node, name, token, failover={"Datacenters": ["dc1"]})
+    reason = 'the token of prepared query "{}" {}'.format
+    for each in (node, agent):
+        assert_works(each, "global")
+        assert_works(each, "remote")
+        assert_fails(each, "local", MISSING, reason("local", "does not exist in dc1"))
+    wait_problem(node, "query_token", Subject="local")
+    register(node, "web", "10.0.0.1")
+    assert_works(agent, "local")
+
+    primary.delete(f"/v1/acl/token/{tokens['global']['AccessorID']}")
+    primary.put("/v1/acl/policy/" + tokens["remote"]["Policies"][0]["ID"], {"Name": "remote"})
+    for each in (node, agent):
+        assert_fails(each, "global", MISSING, reason("global", "does not exist in dc2"))
+        until("the denial", lambda each=each: execute(each, "remote").status == 403)
+        assert '"remote" lacks service:read' in extended_error(each, "remote.query.consul")
