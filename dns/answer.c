@@ -158,6 +158,17 @@ static unsigned group_draw(struct answer *answer)
     return group;
 }
 
+/* A query is rendered again when a recursor has resolved its CNAME. It keeps its group, because a
+ * second draw would reduce the share of groups with host names. */
+static unsigned group_choose(struct answer *answer)
+{
+    struct dns_renderer *renderer = answer->renderer;
+    if (renderer->split_group == 0 || answer->plan->groups.share[renderer->split_group - 1] == 0) {
+        renderer->split_group = (uint8_t)(group_draw(answer) + 1);
+    }
+    return renderer->split_group - 1u;
+}
+
 /* Writes the units of @group in random order, until the message has @limit units or is full. */
 static void group_put(struct answer *answer, unsigned group, uint32_t limit)
 {
@@ -178,7 +189,7 @@ static void groups_put(struct answer *answer)
 {
     enum { SRV_SIZE_MIN = 21 };
     const struct dns_plan *plan = answer->plan;
-    const unsigned drawn = group_draw(answer);
+    const unsigned drawn = group_choose(answer);
     answer->first = group_start(&plan->groups, drawn);
     /* A name with a CNAME has no other record (RFC 1034 3.6.2). */
     const bool is_alias = plan->rrs[unit_at(answer, 0)->first].type == DNS_TYPE_CNAME;

@@ -25,6 +25,9 @@ struct dns_renderer {
     uint8_t wanted[DNS_NAME_MAX];
     size_t wanted_len;
     uint16_t wanted_type;
+    /* The group of a traffic split, plus 1. dns_answer_render() uses this group if it has a share.
+     * Otherwise it draws a group, and stores it here. Set it to 0 before each new query. */
+    uint8_t split_group;
     /* Private: where in the message the target of each chosen unit stands, 0 if nowhere. */
     uint16_t target_at[DNS_ANSWERS_MAX];
 };

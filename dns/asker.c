@@ -125,6 +125,7 @@ static int asker_ask(struct dns_asker *asker)
         return dns_confirm_wait(asker->responder->confirm, &asker->wait);
     }
     asker->up = asker->responder->upstream;
+    asker->request.split_group = asker->up.split_group;
     asker->rounds++;
     return asker_relay(asker, asker->request.transport);
 }

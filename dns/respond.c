@@ -177,6 +177,7 @@ static enum dns_outcome respond_relay_host(struct dns_responder *responder)
     const struct dns_renderer *rn = &responder->renderer;
     responder->upstream =
         (struct dns_upstream){.host = true, .type = rn->wanted_type, .name_len = rn->wanted_len};
+    responder->upstream.split_group = rn->split_group;
     memcpy(responder->upstream.name, rn->wanted, rn->wanted_len);
     return respond_relayed(responder);
 }
@@ -602,6 +603,7 @@ static enum dns_outcome respond_query(struct dns_responder *responder,
     responder->ask.plain = !query->dnssec;
     responder->deps.gap = DNS_GAP_NONE;
     responder->renderer.zone = &responder->zone;
+    responder->renderer.split_group = request->split_group;
     responder->needs_leader = responder->too_stale;
     const bool is_learning = reg_federation_is_learning(responder->zone.options.federation);
     const bool ours = request->tunnel == NULL
@@ -757,6 +759,7 @@ enum dns_outcome dns_respond_from_server(struct dns_responder *responder,
         settings.len > 0 &&
         dns_caller_settings_decode(&responder->caller, &responder->zone, settings);
     responder->renderer.zone = has_settings ? &responder->caller.zone : &responder->zone;
+    responder->renderer.split_group = 0; /* the server has drawn the group */
     *len = dns_answer_complete(&responder->renderer, &query, request->transport, request->now, out,
                                *len);
     return responder->renderer.wanted_len != 0 ? respond_relay_host(responder) : DNS_ANSWERED;

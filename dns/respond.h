@@ -45,6 +45,7 @@ struct dns_responder {
         enum dns_remote_kind remote; /* no recursor: `name` has the datacenter or the query */
         bool reverse;     /* with a gap: the query is a reverse lookup */
         bool host; /* `name`, to which the CNAME of the answer leads; else the query itself */
+        uint8_t split_group; /* with `host`: the value for the request's next round */
         uint16_t type;
         size_t name_len;
         uint8_t name[DNS_NAME_MAX];
@@ -99,6 +100,7 @@ struct dns_request {
     uint32_t now;                        /* unix time in seconds */
     const struct sockaddr_storage *from; /* the client's address; NULL: unknown */
     const struct reg_tunnel *tunnel;     /* through which it was forwarded, or NULL */
+    uint8_t split_group;                 /* of an earlier round, as in dns_renderer; 0 at first */
     /* With a tunnel. The slices live as long as the message: */
     struct slice token;      /* empty: anonymous */
     struct slice definition; /* see struct wan_query */

@@ -18,12 +18,14 @@ LARGE_NAME = "large.example.test."  # its addresses need more than 512 bytes
 LARGE_ADDRESSES = [f"203.0.113.{n}" for n in range(100, 140)]
 CHAIN = [f"{letter * 60}.example.test." for letter in "abcdefg"]  # CNAMEs that lead to NAME
 COOKIE_NAME = "cookie.example.test."  # returns BADCOOKIE
+QUERIED_NAMES = set()
 
 
 def respond(wire, udp=False):
     query = dns.message.from_wire(wire)
     response = dns.message.make_response(query, recursion_available=True)
     name = str(query.question[0].name).lower()
+    QUERIED_NAMES.add(name)
     if name == CHAIN[0]:
         for owner, target in zip(CHAIN, [*CHAIN[1:], NAME], strict=True):
             response.answer.append(dns.rrset.from_text(owner, 30, "IN", "CNAME", target))

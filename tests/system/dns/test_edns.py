@@ -1,4 +1,4 @@
-"""EDNS flags and response codes, and CNAME targets that exceed a UDP response."""
+"""EDNS flags and response codes, and CNAME targets that need a recursor."""
 
 import dns.edns
 import dns.flags
@@ -12,6 +12,7 @@ from tests.system.dns.recursor import (
     COOKIE_NAME,
     LARGE_ADDRESSES,
     LARGE_NAME,
+    QUERIED_NAMES,
     RECORDS,
     running_recursor,
 )
@@ -63,3 +64,15 @@ def test_long_cname_chain_is_truncated_and_complete_over_tcp(node):
 def test_resolver_gets_no_addresses_for_another_type(node):
     response = node.query("large.service.consul", "MX", want_dnssec=True)
     assert [rrset.rdtype for rrset in response.answer] == [dns.rdatatype.CNAME]
+
+
+def test_query_keeps_its_split_group_while_the_recursor_responds(node):
+    register(node, "v2", "10.0.0.2", {"Service": "web", "Tags": ["v2"]})
+    splits = [{"Tag": "v2", "Weight": 50}, {"Tag": "v3", "Weight": 50}]
+    node.put("/v1/kv/routes/web/_split", {"Splits": splits, "Lookups": True})
+    for n in range(20):
+        host = f"canary{n}.example.test."
+        register(node, "v3", "10.0.0.3", {"Service": "web", "Tags": ["v3"], "Address": host})
+        responses = (node.query("web.service.consul") for _ in range(1000))
+        response = next(each for each in responses if host in QUERIED_NAMES)
+        assert response.answer[0].rdtype == dns.rdatatype.CNAME
