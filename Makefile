@@ -26,7 +26,7 @@ CI_PACKAGES   := git lld bind9-dnsutils nodejs busybox jq victoria-metrics nginx
                  nftables cmake
 LONG_PACKAGES := libclang-rt-dev npm python3-venv patroni postgresql python3-consul unbound bind9 dnsmasq-base \
                  knot chromium buildah rpm qemu-user iptables python3-grpcio gunicorn uvicorn \
-                 prometheus-alertmanager maven default-jdk-headless
+                 prometheus-alertmanager maven default-jdk-headless musl-tools
 
 WARN := -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wstrict-prototypes -Wmissing-prototypes \
         -Wold-style-definition -Wimplicit-fallthrough -Wformat=2 -Wcast-qual -Wwrite-strings \

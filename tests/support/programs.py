@@ -15,6 +15,7 @@ CONDA_PACKAGES = {
     "helm_3": "kubernetes-helm=3",
     "coredns": "coredns",
     "prometheus": "prometheus",
+    "nginx_new": "nginx=1.31.1",
     "nomad": "nomad=1.11.3",
     "vault": "vault=2.0.1",
     "weed": "seaweedfs",

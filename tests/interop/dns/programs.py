@@ -7,6 +7,7 @@ the instances of the service "web" that the program knows, as a set of "address:
 import collections
 import contextlib
 import http.client
+import http.server
 import json
 import shutil
 import socket
@@ -17,6 +18,20 @@ from tests.system.dns.helpers import with_resolv_conf
 
 NAME = "web.service.consul"
 SRV_NAME = "_web._tcp.service.consul"
+
+
+class AddressHandler(http.server.BaseHTTPRequestHandler):
+    """Responds with the address at which it listens."""
+
+    def do_GET(self):
+        body = self.server.server_address[0].encode()
+        self.send_response(200)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, *_):
+        pass
 
 
 class Program:
@@ -101,10 +116,10 @@ backend b
             sock.sendall(f"show {subject}\n".encode())
             return sock.makefile().read().splitlines()
 
-    def targets(self):
+    def targets(self, backend="b"):
         disabled_by_resolver = 0x20
         found = set()
-        for fields in map(str.split, self.show("servers state b")):
+        for fields in map(str.split, self.show(f"servers state {backend}")):
             if len(fields) > 18 and fields[0].isdigit():
                 address, admin_state, port = fields[4], int(fields[6]), fields[18]
                 if address != "-" and not admin_state & disabled_by_resolver:

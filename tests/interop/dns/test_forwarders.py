@@ -41,7 +41,7 @@ QUESTIONS = {
     "a.b.web.service.consul": "A SRV",
     "none.node.consul": "A",
     "none.query.consul": "A",
-    "service.consul": "A SOA NS",
+    "service.consul": "AAAA SOA NS",  # a minimizing resolver gets REFUSED for A
     "_tcp.web.service.consul": "A",
     "1.0.0.10.in-addr.arpa": "PTR A",
     "9.0.0.10.in-addr.arpa": "PTR",

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.interop.dns.programs import Dnsmasq, Haproxy, Nginx, Prometheus, Unbound
+from tests.interop.dns.programs import AddressHandler, Dnsmasq, Haproxy, Nginx, Prometheus, Unbound
 from tests.support.harness import until
 from tests.support.ports import free_ports, free_subnet
 from tests.system.dns.helpers import NEEDS_PRIVILEGES, can_replace_resolv_conf, register, serving
@@ -31,20 +31,6 @@ STEPS = {
     "one-fails": ({1: "critical"}, [0, 2]),
     "one-recovers-one-deregisters": ({1: "passing", 0: None}, [1, 2]),
 }
-
-
-class AddressHandler(http.server.BaseHTTPRequestHandler):
-    """Responds with the address at which it listens."""
-
-    def do_GET(self):
-        body = self.server.server_address[0].encode()
-        self.send_response(200)
-        self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
-
-    def log_message(self, *_):
-        pass
 
 
 def create_gateways(directory, dns_port, backend_port):
