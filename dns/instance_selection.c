@@ -53,6 +53,7 @@ static void candidates_collect(const struct instances *is, struct dns_candidates
     struct instance in;
     reg_instances(lookup->rd, &all.it, is->service);
     while (instances_next_candidate(&all, &in)) {
+        lookup_translate(lookup, &in.node, &in.service); /* it can change the family */
         const struct dns_candidate candidate = {in.member,
                                                 route_split_group(&is->split, in.member.tags),
                                                 instance_answer_kind(lookup->ask, &in)};

@@ -247,13 +247,16 @@ static void instances_decide(struct instances *is)
     }
     is->basis.zone.is_aware = instances_zone_setting(is) == ZONE_SETTING_ON;
     const struct slice zone = is->basis.zone.is_aware ? ask->caller_zone : slice_of(NULL, 0);
+    struct zone_share share = {.preferred = false};
     if (is_split || zone.len > 0) {
         instances_select(is, zone);
-    } else {
-        is->selection = selection_without_split(zone, (struct zone_share){.preferred = false});
+        share = is->selection.groups[0].zone;
+    }
+    if (!is_split) { /* the zone rule alone never removes all instances */
+        is->selection = selection_without_split(zone, share);
     }
     if (is->basis.zone.is_aware) {
-        is->basis.zone = zone_decide(is->selection.groups[0].zone, zone);
+        is->basis.zone = zone_decide(share, zone);
     }
 }
 

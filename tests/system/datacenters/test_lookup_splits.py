@@ -47,3 +47,16 @@ def test_the_named_datacenter_decides(server, client_agent):
         assert look_up(node, "&dc=dc2", token=reader) == (set(ADDRESSES), None)
         wait_resolved_to(node, set(ADDRESSES), REMOTE)
         assert resolve(node) == {"v1"}
+
+
+def test_the_translated_address_decides_the_family(server):
+    dc1 = server(config=settings("dc1", translate_wan_addrs=True))
+    dc2 = server(config=settings("dc2", dc1))
+    wait_federated(dc1, dc2)
+    for tag, address in ADDRESSES.items():
+        tagged = {"wan": {"Address": f"2001:db8::{address[-1]}"}}
+        instance = {"Name": "Web", "ID": tag, "Tags": [tag], "Address": address}
+        dc2.put("/v1/agent/service/register", instance | {"TaggedAddresses": tagged})
+    set_split(dc2, 0, 100)
+    found = dc1.query(REMOTE, "AAAA").answer
+    assert [record.address for each in found for record in each] == ["2001:db8::2"]
