@@ -8,6 +8,7 @@
 #include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
 #include "registry/catalog/warmup.h"
+#include "registry/query/visibility.h"
 #include "registry/selection/candidate.h"
 #include "registry/wan_address.h"
 #include "registry/zones/zone.h"
@@ -384,12 +385,25 @@ static void health_list_render_remote(void *list, struct json *j, const struct r
     health_list_add(list, j, s, SELECTION_BACKUP);
 }
 
+/* An instance can spell the name of its service in another case than the request does. */
+static bool health_service_is_readable(struct api_req *r)
+{
+    struct reg_iter it;
+    struct reg_service any;
+    reg_instances(r->reader, &it, r->tail);
+    const bool is_readable = acl_may(r->acl, ACL_SERVICE, r->tail, ACL_READ) ||
+                             reg_instances_next_on_any_node(&it, &any);
+    reg_iter_end(&it);
+    return is_readable;
+}
+
 /* Loads the split for a query that asks for the serving instances without choosing among them. */
 static void health_list_find_split(struct health_list *list)
 {
     struct api_req *r = list->r;
     if (list->need == NEED_NOTHING || list->f != NULL || api_flag(r, "tag") || handler_of_peer(r) ||
-        !route_split_find_for_lookups(r->reader, r->tail, &list->split)) {
+        !route_split_find_for_lookups(r->reader, r->tail, &list->split) ||
+        !health_service_is_readable(r)) {
         return;
     }
     struct buf *shares = api_buf(r);

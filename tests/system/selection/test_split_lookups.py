@@ -91,6 +91,26 @@ def test_health_query_omits_instances_without_a_share(node):
     assert {row["Service"]["Weights"]["Passing"] for row in response.json()} == {1}
 
 
+def test_only_a_reader_of_the_service_gets_the_header(server):
+    node = server(acl=True)
+    nodes = 'node_prefix "" { policy = "read" }\n'
+    stranger = node.create_token(nodes)
+    reader = node.create_token(nodes + 'service "Web" { policy = "read" }')
+
+    def seen(token):
+        response = node.request("GET", PASSING, token=token)
+        return ids(response.json()), response.headers[HEADER]
+
+    set_split(node, v2=100, v3=0)
+    for _ in range(2):  # the second responses can come from the cache
+        assert (seen(node.token), seen(stranger)) == (("", "v2=100 v3=0"), ("", None))
+    add(node, "a1", "v2")
+    add(node, "b1", "v3")
+    for _ in range(2):
+        assert seen(reader) == ("a1", "v2=100 v3=0")
+        assert seen(stranger) == seen("") == ("", None)
+
+
 def test_lookups_that_choose_instances_ignore_the_split(node):
     set_split(node, v2=100, v3=0)
     node.call("POST", "/v1/query", {"Name": "all-web", "Service": {"Service": "web"}})
@@ -145,6 +165,15 @@ def test_other_address_family_gives_no_share_and_no_nxdomain(empty, percentages)
     set_split(empty, **percentages)
     response = empty.query(NAME, "AAAA")
     assert (response.rcode(), response.answer) == (dns.rcode.NOERROR, [])
+
+
+def test_zone_rule_keeps_the_addresses_of_an_alias_for_other_types(server):
+    node = server(config={"zone_subnets": {"127.0.0.0/8": "a"}})
+    register(node, "a1")
+    register(node, "d1", "alias", meta={}, Address=NAME)
+    for kind in ("A", "TXT", "MX"):
+        found = records(node.query("alias.service.consul", kind))
+        assert [str(each) for each in found] == [f"{NAME}.", "10.0.97.1"], kind
 
 
 def test_group_of_host_names_keeps_its_share(empty):
