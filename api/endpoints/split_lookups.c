@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "base/hash_map.h"
+#include "base/net/ip.h"
 #include "registry/feature.h"
 #include "registry/selection/candidate.h"
 
@@ -109,4 +110,62 @@ struct split_overlap split_lookups_find_overlap(struct reg_reader *reader,
     reg_iter_end(&instances);
     hash_map_fini(&first_groups);
     return overlap;
+}
+
+/* Returns the tagged address @name without its port, or else @plain. */
+static struct slice split_tagged_or(struct reg_list tagged, const char *name, struct slice plain)
+{
+    struct slice value;
+    if (!reg_map_get(tagged, name, &value) || value.len == 0 || value.p[0] == '\0') {
+        return plain;
+    }
+    return slice_of(value.p, strnlen(value.p, value.len));
+}
+
+/* Returns true if @instance answers an A or AAAA question, with the address that dns/place.c
+ * chooses. A host name answers both. */
+static bool split_instance_answers(const struct reg_service *instance,
+                                   const struct reg_node *node,
+                                   bool is_ipv6)
+{
+    const char *name = is_ipv6 ? "lan_ipv6" : "lan_ipv4";
+    struct slice address = split_tagged_or(instance->tagged, name, instance->address);
+    if (address.len == 0) {
+        address = split_tagged_or(node->tagged, name, node->address);
+    }
+    struct ip ip;
+    return ip_parse(address, &ip) ? (ip_unmap(ip).len == IPV6_LEN) == is_ipv6 : address.len > 0;
+}
+
+struct split_family_gap split_lookups_find_family_gap(struct reg_reader *reader,
+                                                      const struct route_split *split,
+                                                      struct slice service,
+                                                      const double *shares)
+{
+    bool answers[2][SELECTION_GROUPS] = {{false}}; /* for IPv4 and for IPv6 */
+    struct candidate_reader candidates = {.rd = reader};
+    struct candidate candidate;
+    struct reg_iter instances;
+    struct reg_service instance;
+    reg_instances(reader, &instances, service);
+    while (reg_instances_next(&instances, &instance)) {
+        if (candidate_read(&candidates, &instance, false, &candidate)) {
+            const unsigned group = route_split_group(split, instance.tags);
+            answers[0][group] |= split_instance_answers(&instance, candidate.node, false);
+            answers[1][group] |= split_instance_answers(&instance, candidate.node, true);
+        }
+    }
+    reg_iter_end(&instances);
+    for (unsigned is_ipv6 = 2; is_ipv6-- > 0;) {
+        struct split_family_gap gap = {.is_ipv6 = is_ipv6 != 0};
+        for (unsigned i = split->n_groups; i-- > 0;) {
+            if (shares[i] > 0) {
+                *(answers[is_ipv6][i] ? &gap.with : &gap.without) = split->groups[i].tag;
+            }
+        }
+        if (gap.with != NULL && gap.without != NULL) {
+            return gap;
+        }
+    }
+    return (struct split_family_gap){.with = NULL};
 }

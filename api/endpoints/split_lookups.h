@@ -45,4 +45,15 @@ struct split_overlap split_lookups_find_overlap(struct reg_reader *reader,
                                                 struct slice service,
                                                 const double *shares);
 
+/* Two tags with a share, of which only one can answer the questions for an address family. */
+struct split_family_gap {
+    const char *with, *without; /* borrowed from the split; NULL: there are no such tags */
+    bool is_ipv6;
+};
+/* Ignores critical instances, and tags that have no @shares. */
+struct split_family_gap split_lookups_find_family_gap(struct reg_reader *reader,
+                                                      const struct route_split *split,
+                                                      struct slice service,
+                                                      const double *shares);
+
 #endif

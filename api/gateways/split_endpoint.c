@@ -93,6 +93,17 @@ static void split_put_lookups_warnings(const struct split_view *view)
                                    split_group_name(split, overlap.groups[0]),
                                    split_group_name(split, overlap.groups[1]))));
     }
+    const struct split_family_gap gap =
+        split_lookups_find_family_gap(r->reader, split, view->service, state.shares);
+    if (gap.with != NULL) {
+        json_emit(view->j, "?",
+                  J(handler_printf(r,
+                                   "%s responses ignore the percentages, because %s has an %s "
+                                   "address or a host name, and %s has neither. Give all versions "
+                                   "the same address families",
+                                   gap.is_ipv6 ? "AAAA" : "A", gap.with,
+                                   gap.is_ipv6 ? "IPv6" : "IPv4", gap.without)));
+    }
     const struct config_ttls *ttls = r->user;
     const long long ttl_s = ttls != NULL ? dns_service_ttl_ns(ttls, view->service) / 1000000000 : 0;
     if (ttl_s > 0) {

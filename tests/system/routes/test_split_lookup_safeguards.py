@@ -142,6 +142,20 @@ def test_the_split_names_the_limits_of_dns(server):
     assert "Lookups give 95% to blue, 5% to green" in shown and "affected" not in shown
 
 
+def test_the_split_warns_of_different_address_families(server):
+    node = with_blue_and_green(server())
+    ipv6 = {"TaggedAddresses": {"lan_ipv6": {"Address": "fd00::2", "Port": 80}}}
+    add(node, "green", 2, **ipv6)
+    assert "Warning" not in split(node, SERVICE)  # green has no share
+    shown = split(node, SERVICE, "blue=95", "green=5")
+    assert "AAAA responses ignore the percentages, because green has an IPv6" in shown
+
+    add(node, "blue", 1, Address="fd00::1")
+    assert "because green has an IPv4 address or a host name, and blue" in split(node, SERVICE)
+    add(node, "blue", 1, Address="blue.example.org")
+    assert "Warning" not in split(node, SERVICE)
+
+
 def test_a_service_without_a_route_waits_for_no_gateway(server):
     node = with_blue_and_green(server())
     node.put("/v1/routes/gateways/edge", {"Format": "nginx", "Index": 1})
