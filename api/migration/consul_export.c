@@ -9,6 +9,7 @@
 #include "registry/prepared/prepared_token.h"
 #include "registry/query/members.h"
 #include "registry/routes/route.h"
+#include "registry/routes/route_split.h"
 
 struct slice export_node_name(struct exporter *x, struct slice node, bool is_exported)
 {
@@ -19,6 +20,18 @@ struct slice export_node_name(struct exporter *x, struct slice node, bool is_exp
     return buf_slice(&x->node_name);
 }
 
+/* Consul's agents would ignore the split, and return the instances with 0%. */
+static void export_check_split(struct exporter *x, const struct reg_kv *entry)
+{
+    struct slice service;
+    struct route_split split;
+    if (route_split_is_key(entry->key, &service) &&
+        route_split_find_for_lookups(x->reader, service, &split)) {
+        x->subject = (struct export_subject){.noun = "traffic split", .name = service};
+        export_note(x, x->options->lost, "Lookups");
+    }
+}
+
 static void export_keys(struct exporter *x)
 {
     struct reg_iter all;
@@ -26,6 +39,7 @@ static void export_keys(struct exporter *x)
     reg_kvs(x->reader, &all, slice_of(NULL, 0), slice_of(NULL, 0));
     while (buf_ok(x->writer.out) && reg_kvs_next(&all, &entry.stored)) {
         if (!slice_starts(entry.stored.key, SLICE_LIT(GATEWAY_PREFIX))) {
+            export_check_split(x, &entry.stored);
             export_record(x, CONSUL_KV, kv_schema, &entry);
         }
     }

@@ -335,6 +335,16 @@ def test_a_kubernetes_method_returns_without_the_keys_that_consul_rejects(node, 
 
 
 @pytest.mark.ci
+@pytest.mark.consuls(STAND_IN)
+def test_a_hand_back_refuses_a_split_for_lookups(node, consul):
+    path = "/v1/routes/split/orders"
+    node.put(f"{path}?force", {"Splits": [{"Tag": "v1", "Weight": 100}], "Lookups": True})
+    assert 'Lookups of the traffic split "orders"' in hand_back(node, consul, status=1)
+    node.put(path, {"Lookups": False})
+    hand_back(node, consul)
+
+
+@pytest.mark.ci
 @pytest.mark.consuls(*RECENT)
 def test_a_hand_back_keeps_logins_and_refuses_ids_that_differ_in_case(node, consul, tmp_path):
     key = generate_key(tmp_path / "key")
