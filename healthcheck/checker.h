@@ -79,6 +79,7 @@ struct hc {
     uint64_t turned_ns;   /* the time from which `turns` counts */
     unsigned turns;
     sem_t started;
+    sem_t resumed;
     int start_status;
     struct errmsg start_error;
 };

@@ -42,10 +42,13 @@ struct hc_options {
     struct reg_client *client;       /* likewise */
     struct acl_config *acl;          /* for the tokens of aliases; NULL: ACLs are disabled */
     uint64_t seed;              /* spreads the first runs; 0 = from the kernel */
+    bool starts_paused;         /* the thread reads the checks, and then waits for hc_resume() */
 };
 
 /* Start the thread. E_NOMEM, E_FULL (no reader left), E_IO (loop, resolver). */
 int hc_start(struct hc **out, const struct hc_options *options, struct errmsg *e);
+/* Lets a thread with `starts_paused` run. It handles the changes since hc_start() as usual. */
+void hc_resume(struct hc *hc);
 /* Cancel the probes, answer what waits with E_CANCELED, join the thread, free. Nobody may use
  * hc_prober() any more. Waits for the replies to its own proposals, so the proposer must still run,
  * or have answered them all. NULL is fine. */

@@ -11,6 +11,7 @@
 
 #include "base/thread.h"
 #include "healthcheck/state.h"
+#include "healthcheck/store_sync.h"
 
 /* At most HC_TURNS_MAX iterations run within HC_TURN_NS; see hc_turn(). */
 enum { HC_TURNS_MAX = 2 };
@@ -105,9 +106,14 @@ static void *hc_thread_main(void *arg)
     struct hc *hc = arg;
     hc->start_status = hc_thread_init(hc, &hc->start_error);
     bool started = hc->start_status == 0;
+    if (started && hc->options.starts_paused) {
+        hc_sync_all(hc);
+    }
     (void)sem_post(&hc->started); /* cannot overflow */
     if (!started) {
         return NULL;
+    }
+    while (hc->options.starts_paused && sem_wait(&hc->resumed) != 0 && errno == EINTR) {
     }
     while (!hc->stopping) {
         (void)uv_run(&hc->loop.uv, UV_RUN_DEFAULT); /* returns after uv_stop() only */
@@ -126,6 +132,7 @@ static void *hc_thread_main(void *arg)
 static void hc_free(struct hc *hc)
 {
     (void)sem_destroy(&hc->started);
+    (void)sem_destroy(&hc->resumed);
     hc_state_fini(hc);
     free(hc);
 }
@@ -142,6 +149,7 @@ int hc_start(struct hc **out, const struct hc_options *options, struct errmsg *e
     hc->prober.submit = prober_submit;
     hc->remote_prober.submit = remote_submit;
     (void)sem_init(&hc->started, 0, 0); /* fails only for a value too large */
+    (void)sem_init(&hc->resumed, 0, 0);
     int rc = thread_start(&hc->thread, "checks", hc_thread_main, hc) ? 0 : E_NOMEM;
     if (rc != 0) {
         hc_free(hc);
@@ -163,6 +171,11 @@ int hc_start(struct hc **out, const struct hc_options *options, struct errmsg *e
     return 0;
 }
 
+void hc_resume(struct hc *hc)
+{
+    (void)sem_post(&hc->resumed); /* cannot overflow */
+}
+
 void hc_stop(struct hc *hc)
 {
     if (hc == NULL) {
@@ -170,6 +183,7 @@ void hc_stop(struct hc *hc)
     }
     atomic_store(&hc->stop, true);
     hc_wake(hc);
+    hc_resume(hc);
     (void)pthread_join(hc->thread, NULL); /* it is our own, and joinable */
     hc_free(hc);
 }

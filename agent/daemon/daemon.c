@@ -242,11 +242,16 @@ static int start_checks(struct daemon *d, struct errmsg *e)
 {
     struct hc_options o = daemon_hc_options(d);
     o.peers = d->repl == NULL ? NULL : repl_remote_prober(d->repl, &d->prober.remote);
-    int rc = hc_start(&d->hc, &o, e);
-    if (rc == 0) {
-        prober_relay_set(&d->prober, d->hc);
-    }
-    return rc;
+    o.starts_paused = true;
+    return hc_start(&d->hc, &o, e);
+}
+
+static int start_probes(struct daemon *d, struct errmsg *e)
+{
+    (void)e;
+    hc_resume(d->hc);
+    prober_relay_set(&d->prober, d->hc);
+    return 0;
 }
 
 static void stop_checks(struct daemon *d)
@@ -364,6 +369,12 @@ static const struct part {
     {"sockets", BOTH, start_sockets, NULL},
     /* Stops after the checks, which cancel the probes that it waits for. */
     {"stale entries", SERVER, daemon_start_stale_entries, daemon_stop_stale_entries},
+    /* It reads the stored checks before the start changes them, so that a new definition is probed
+     * at once. It stops before replication or the connection thread, which answer its last
+     * proposals. */
+    {"checks", BOTH, start_checks, stop_checks},
+    /* The serving threads must have answered what the watches wait for. */
+    {"watch shutdown", BOTH, NULL, stop_watches},
     /* A server that leads at once, because it is alone, is in the catalog before the first answer:
      * no client ever meets a catalog without it. */
     {"own entries", SERVER, daemon_start_own_entries, NULL},
@@ -375,12 +386,9 @@ static const struct part {
     {"scheduled snapshots", SERVER, daemon_start_backups, daemon_stop_backups},
     /* Before the serving threads, so that no response lacks a problem. */
     {"status monitor", BOTH, start_status, stop_status},
-    /* Before the serving threads, which hand TTL updates to the probe thread. It stops before
-     * replication or the connection thread, which answer its last proposals. It starts after the
-     * waits above, because a probe may resolve its target through this agent. */
-    {"checks", BOTH, start_checks, stop_checks},
-    /* The serving threads must have answered what the watches wait for. */
-    {"watch shutdown", BOTH, NULL, stop_watches},
+    /* Before the serving threads, which hand TTL updates to the probe thread. After the waits
+     * above, because a probe may resolve its target through this agent. */
+    {"probes", BOTH, start_probes, NULL},
     {"serving threads", BOTH, start_serving, stop_serving},
     /* It passes tunnels to the serving threads. */
     {"agent listener thread", SERVER, daemon_start_listener, daemon_stop_listener},

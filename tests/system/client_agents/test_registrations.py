@@ -8,6 +8,7 @@ import pytest
 
 from tests.support.harness import until
 from tests.support.mounts import enter_mount_namespace, tmpfs
+from tests.support.ports import free_ports
 from tests.support.probe_target import HANG, Target
 from tests.system.client_agents.registrations import (
     REGISTER,
@@ -162,6 +163,20 @@ def test_restart_changes_no_record(leader, agent, target, end):
     wait_synced(agent)
     assert local_status(agent, "service:ttl") == "warning"
     assert records() == before
+
+
+def test_check_that_is_corrected_before_a_restart_is_probed_at_once(leader, client_agent):
+    check = {"id": "port", "name": "port", "tcp": f"127.0.0.1:{free_ports(1)[0]}", "interval": "1s"}
+    agent = client_agent([leader], config={"check": check})
+
+    def output():
+        return agent.get("/v1/agent/checks")["port"]["Output"]
+
+    until("the failure", lambda: "refused" in output())
+    check.update(tcp=leader.http_address, interval="24h")
+    agent.kill()
+    agent.start()
+    until("the success", lambda: "Success" in output())
 
 
 def test_reboot_makes_checks_critical_until_their_first_result(leader, agent, target):
