@@ -554,7 +554,7 @@ size_t dns_answer_not_ready(const struct dns_query *query, uint8_t *out)
         dns_out_bytes(&to, "", 1);
         dns_out_u16(&to, DNS_TYPE_OPT);
         dns_out_u16(&to, query->edns_size);
-        dns_out_u32(&to, 0);
+        dns_out_u32(&to, query->dnssec ? DNS_OPT_FLAG_DO : 0);
         dns_out_u16(&to, 6);
         dns_out_u16(&to, DNS_OPTION_EDE);
         dns_out_u16(&to, 2);

@@ -5,15 +5,18 @@ import os
 import socket
 
 import dns.edns
+import dns.flags
 import dns.message
 import dns.query
 import dns.rcode
 import pytest
 
 from tests.support.harness import TIMEOUT_S, client_options, until
+from tests.support.pki import Pki
 from tests.support.ports import free_ports
 from tests.system.datacenters.federation import start_unready
 from tests.system.dns.helpers import register
+from tests.system.tls.helpers import connect_tls
 
 WEB = "web.service.consul"
 
@@ -76,6 +79,49 @@ def test_a_slow_start_refuses_until_it_has_the_result(server, address):
     assert node.query(WEB, tcp=True).answer
 
 
+def test_a_slow_start_refuses_tls_connections(server, binary, tmp_path):
+    (tmp_path / "pki").mkdir()
+    pki, port = Pki(binary, tmp_path / "pki"), free_ports(1)[0]
+    tls = {"https": pki.stanza(pki.server)}
+    node = server(config={"encrypt": "A" * 43 + "=", "ports": {"dns_tls": port}, "tls": tls})
+    register(node, "host", "10.0.0.1", {"Service": "web"})
+
+    def query():
+        message = dns.message.make_query(WEB, "A", use_edns=0)
+        with connect_tls(port, pki.context()) as connection:
+            dns.query.send_tcp(connection, message)
+            return dns.query.receive_tcp(connection)[0]
+
+    def is_served():
+        with contextlib.suppress(ConnectionRefusedError):
+            response = query()
+            if not response.answer:
+                assert_not_ready(response)
+            return response.answer
+        return False
+
+    with stalled_restart(node):
+        assert_not_ready(first_response(node))
+        with pytest.raises(ConnectionRefusedError):
+            query()
+    until("the instance", is_served, interval_s=0.005)
+
+
+@pytest.mark.ci
+def test_a_restart_without_a_quorum_serves_the_stored_data(cluster):
+    servers = cluster()
+    register(servers[0], "host", "10.0.0.1", {"Service": "web"})
+    node = servers.followers()[0]
+    until("the replication", lambda: node.query(WEB).answer)
+    for each in servers:
+        if each is not node:
+            each.kill()
+    node.stop()
+    node.start(wait=False)
+    assert_not_ready(first_response(node))
+    until("the stored instance", lambda: first_response(node).answer)
+
+
 def test_agents_without_a_leader_refuse(server):
     node = start_unready(server, config={"bootstrap_expect": 3})
     assert_not_ready(first_response(node))
@@ -87,6 +133,7 @@ def test_agents_without_a_leader_refuse(server):
         for name in (WEB, "web.query.consul", "host.node.consul"):
             for tcp in (False, True):
                 assert_not_ready(each.query(name, tcp=tcp, use_edns=0))
+        assert each.query(WEB, want_dnssec=True).ednsflags == dns.flags.DO  # RFC 3225
 
 
 @pytest.mark.parametrize("kind", [socket.SOCK_DGRAM, socket.SOCK_STREAM], ids=["udp", "tcp"])
