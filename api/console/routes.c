@@ -92,8 +92,8 @@ static void routes_write(struct api_req *r, const void *data, struct json *j)
     const struct reg_author author = reg_author_of(r->reader, changed);
     json_obj(j);
     route_members_json(j, row->route);
-    json_emit(j, "Order:?,Healthy:?,State:?,Changed:?,By:?", J(row->order),
-              J(visible ? health.healthy : 0),
+    json_emit(j, "Order:?,Healthy:?,Total:?,State:?,Changed:?,By:?", J(row->order),
+              J(visible ? health.healthy : 0), J(visible ? health.total : 0),
               J(reg_state_name(visible ? health.state : REG_IS_CRITICAL)),
               J_TIME_MS(reg_time_of(r->reader, changed)), J(author_name(r, &author)));
     json_arr_member(j, "Gateways"); /* that run the current version of the route */

@@ -203,6 +203,16 @@ def test_route_list_shows_health_and_conflicts(server):
     assert node.get("/v1/x/list/routes?q=conflict&service=web")["Total"] == 1
 
 
+def test_route_list_counts_instances_that_do_not_publish_the_route(server):
+    node = server()
+    for name, meta in (("old", {}), ("new", {"route-a": "/shop/*"})):
+        instance = {"Name": "shop", "ID": name, "Meta": meta, "Port": 1}
+        node.put("/v1/agent/service/register", instance)
+    node.put("/v1/kv/routes/shop/home", "GET /")
+    counts = [(2, 2)] * 2
+    until("both", lambda: [(r["Healthy"], r["Total"]) for r in rows_of(node, "routes")] == counts)
+
+
 def test_session_list_shows_locks(server):
     node = server()
     session = node.put("/v1/session/create", {"Name": "leader-of-web"})["ID"]

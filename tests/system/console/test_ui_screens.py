@@ -115,7 +115,7 @@ def test_counts_match_the_api(shared_ui, browser):
     ui.wait_text(f"{len(expected)} services by severity")
     ui.navigate("#/service/web", "2 of 3 instances healthy")
     ui.navigate("#/explain/web", "returns 2 of 3 instances")
-    ui.navigate("#/routes?url=GET%20/web/7", "2 of 3 instances healthy")
+    ui.navigate("#/routes?url=GET%20/web/7", "2 healthy instances receive requests")
     ui.assert_no_errors()
 
 

@@ -212,7 +212,7 @@ def test_server_without_splits_causes_no_error(ui, browser):
         const original = fetch;
         window.fetch = (url, options) => original(url.replace('/splits', '/unknown'), options);
     }""")
-    ui.navigate("#/routes?url=/shop/1", "3 of 3 instances healthy")
+    ui.navigate("#/routes?url=/shop/1", "3 healthy instances receive requests")
     ui.navigate("#/service/Shop", "Deregister")
     browser.wait_idle()
     assert "Split traffic" not in browser.text("main")
