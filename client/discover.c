@@ -58,7 +58,7 @@ static bool on_response(struct task *t, const struct answer *a, uint64_t now_ms)
     }
     struct instances *old = balancer_list(d->balancer);
     struct instances *new = instances_decode(buf_slice(&a->http.body), slice_str(a->split));
-    const bool is_updated = new != NULL &&balancer_update(d->balancer, new);
+    const bool is_updated = new != NULL && balancer_update(d->balancer, new);
     if (is_updated) {
         atomic_store(&d->confirmed_ms, now_ms);
         if (d->changed != NULL && (old == NULL || !instances_equal(old, new))) {

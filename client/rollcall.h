@@ -90,8 +90,7 @@ enum rollcall_code {
     /* A server refused the request, for example for a missing permission. The message contains
      * its response. */
     ROLLCALL_EREFUSED = -6,
-    /* The key does not exist, or the service has no healthy instance, or its split gives none a
-       share. */
+    /* The key does not exist, or the service has no healthy instance with a share of its split. */
     ROLLCALL_ENOTFOUND = -7,
     /* Another client has changed the key or holds the lock. */
     ROLLCALL_ECONFLICT = -8,
@@ -325,8 +324,7 @@ ROLLCALL_API int rollcall_drained(struct rollcall_registration *r,
 ROLLCALL_API void rollcall_deregister(struct rollcall_registration *r);
 
 /* The asynchronous form of rollcall_deregister(). After a return value of 0, the caller must not
- * use
- * @r. The result's code is ROLLCALL_ETIMEOUT or ROLLCALL_EREFUSED if the instance could not be
+ * use @r. The result's code is ROLLCALL_ETIMEOUT or ROLLCALL_EREFUSED if the instance could not be
  * deregistered. If rollcall_free() cancels the call, it still deregisters the instance. */
 ROLLCALL_API int rollcall_deregister_async(struct rollcall_registration *r,
                                            rollcall_done_fn *done,
