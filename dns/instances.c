@@ -7,6 +7,7 @@
 
 #include "registry/catalog/warmup.h"
 #include "registry/ports.h"
+#include "registry/prepared/prepared_failover.h"
 #include "registry/query/instance_changes.h"
 #include "registry/zones/zone.h"
 
@@ -399,11 +400,13 @@ static void chase_query(struct lookup *lookup,
     if (reg_prepared_begin(&run, lookup->rd, ask->name, NULL) == 0) {
         const struct reg_prepared *outer = lookup->authorizing_query;
         const enum prepared_fault fault = lookup_read_as_query(lookup, &run.q);
+        /* A resolver that follows the CNAME may get the instances of another datacenter. */
+        const bool fails_over = fault == PREPARED_TOKEN_DENIED && prepared_fails_over(&run.q);
         if (fault == PREPARED_TOKEN_WORKS) {
             chase_service(lookup, part, ask, &run.q, depth);
-        } else if (part == DNS_PART_ANSWER) {
+        } else if (part == DNS_PART_ANSWER && !fails_over) {
             lookup->n_broken_aliases++;
-            lookup->broken_alias = lookup_describe_fault(lookup, &run.q, fault);
+            lookup->broken_alias = lookup_describe_fault(lookup, &run.q, ask->name, fault);
         }
         (void)lookup_read_as_query(lookup, outer); /* the reader may have evicted its rules */
     }
@@ -464,6 +467,10 @@ void alias_unit_add(struct lookup *lookup, struct slice host)
     struct dns_rr rr = lookup_rr(lookup, DNS_TYPE_CNAME, DNS_REF_QUESTION);
     if (lookup_host_ref(lookup, host, &rr.u.target) && dns_plan_unit_add(lookup->builder, &rr) &&
         lookup->ask->type != DNS_TYPE_CNAME) {
+        const unsigned n_broken = lookup->n_broken_aliases;
         alias_chase(lookup, DNS_PART_ANSWER, host, ALIAS_DEPTH_MAX);
+        if (lookup->n_broken_aliases > n_broken) {
+            dns_plan_unit_undo(lookup->builder); /* a lone CNAME would be an empty result */
+        }
     }
 }

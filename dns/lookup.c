@@ -144,6 +144,9 @@ static void asked_begin(struct lookup *lookup, struct instances *is)
     }
 }
 
+/* A plan examines no further aliases after so many have led to broken prepared queries. */
+enum { BROKEN_ALIASES_MAX = ALIASES_MAX * SELECTION_GROUPS };
+
 /* The bits of @groups are the groups in which no instance has an IP address, but some have host
  * names. Such a group answers with a CNAME to one of these. A name with a CNAME has no other record
  * (RFC 1034 3.6.2), so never with two, nor beside addresses. */
@@ -156,7 +159,8 @@ static void plan_aliases(struct lookup *lookup, unsigned groups)
     lookup->builder->inexact = true;
     lookup->builder->head.alias_ttl = true; /* as Consul, for services only */
     asked_begin(lookup, &is);
-    while (groups != 0 && instances_next(&is, &in)) {
+    while (groups != 0 && lookup->n_broken_aliases < BROKEN_ALIASES_MAX &&
+           instances_next(&is, &in)) {
         struct dns_place places[DNS_PLACES_MAX];
         (void)dns_places_service(&in.service, &in.node, lookup->ask->type, lookup->ask->full,
                                  places); /* a host name is the only one */
@@ -413,7 +417,8 @@ static void plan_query(struct lookup *lookup)
             lookup_near_begin(lookup, run.q.near, &from);
             plan_service(lookup);
         } else {
-            const struct prepared_text reason = lookup_describe_fault(lookup, &run.q, fault);
+            const struct prepared_text reason =
+                lookup_describe_fault(lookup, &run.q, lookup->ask->name, fault);
             lookup_refuse_query(lookup, &reason);
             lookup->builder->head.fails_over =
                 fault == PREPARED_TOKEN_DENIED && prepared_fails_over(&run.q);
@@ -735,8 +740,8 @@ struct dns_plan *dns_lookup(const struct dns_lookup_context *context,
     reg_read_begin(context->rd);
     (void)reg_read_as(context->rd, context->as); /* until the bracket ends */
     lookup_plan(&lookup);
-    if (lookup.n_broken_aliases > 0 && lookup.n_broken_aliases >= dns_plan_units(lookup.builder)) {
-        lookup_refuse_query(&lookup, &lookup.broken_alias); /* a lone CNAME is an empty result */
+    if (lookup.n_broken_aliases > 0 && dns_plan_units(lookup.builder) == 0) {
+        lookup_refuse_query(&lookup, &lookup.broken_alias);
     }
     if (context->zone->options.client != NULL) {
         deps->gap = lookup_find_gap(&lookup);

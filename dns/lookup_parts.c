@@ -68,9 +68,11 @@ enum prepared_fault lookup_read_as_query(struct lookup *lookup, const struct reg
 
 struct prepared_text lookup_describe_fault(const struct lookup *lookup,
                                            const struct reg_prepared *prepared,
+                                           struct slice requested,
                                            enum prepared_fault fault)
 {
-    return prepared_access_describe(prepared, fault, slice_str(lookup->zone->options.datacenter));
+    return prepared_access_describe(prepared, requested, fault,
+                                    slice_str(lookup->zone->options.datacenter));
 }
 
 void lookup_refuse_query(struct lookup *lookup, const struct prepared_text *reason)

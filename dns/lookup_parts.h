@@ -30,7 +30,7 @@ struct lookup {
     uint64_t subject;                 /* for the plan: the service that was asked for */
     struct buf node_addresses;        /* lookup_translate() */
     struct buf instance_addresses;
-    /* The CNAME answers that lead to a query whose token does not work, and the last reason. */
+    /* The omitted CNAME answers, whose queries have no working token, and the last reason. */
     unsigned n_broken_aliases;
     struct prepared_text broken_alias;
 };
@@ -53,9 +53,10 @@ bool lookup_may_search(struct lookup *lookup);
 enum prepared_fault lookup_read_as_query(struct lookup *lookup, const struct reg_prepared *prepared);
 /* Begins the plan anew as REFUSED, with the @reason from prepared_access_describe(). */
 void lookup_refuse_query(struct lookup *lookup, const struct prepared_text *reason);
-/* Returns the reason for the @fault of @prepared. */
+/* Returns the reason for the @fault of @prepared, which was @requested by that name or ID. */
 struct prepared_text lookup_describe_fault(const struct lookup *lookup,
                                            const struct reg_prepared *prepared,
+                                           struct slice requested,
                                            enum prepared_fault fault);
 
 /* Dotted @text in front of @suffix. False if that is no DNS name. */

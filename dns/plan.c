@@ -135,6 +135,20 @@ void dns_plan_unit_more(struct dns_plan_builder *builder,
     buf_add(&builder->rrs, rr, sizeof(*rr));
 }
 
+void dns_plan_unit_undo(struct dns_plan_builder *builder)
+{
+    assert(builder->in_unit);
+    builder->in_unit = false;
+    if (!buf_ok(&builder->units) || !buf_ok(&builder->rrs) || !buf_ok(&builder->order)) {
+        return; /* dns_plan_end() reports the failure */
+    }
+    struct dns_unit unit;
+    builder->units.len -= sizeof unit;
+    memcpy(&unit, builder->units.p + builder->units.len, sizeof unit);
+    builder->rrs.len = unit.first * sizeof(struct dns_rr);
+    builder->order.len -= sizeof(uint16_t);
+}
+
 void dns_plan_set_groups(struct dns_plan_builder *builder,
                          const struct selection *selection,
                          bool offers_all)

@@ -175,6 +175,8 @@ bool dns_plan_unit_add(struct dns_plan_builder *builder, const struct dns_rr *an
 void dns_plan_unit_more(struct dns_plan_builder *builder,
                         enum dns_part part,
                         const struct dns_rr *rr);
+/* Removes the unit that dns_plan_unit_add() has just added, with its further records. */
+void dns_plan_unit_undo(struct dns_plan_builder *builder);
 
 /* Gives each response the units of one group, which is drawn by the shares of @selection. */
 void dns_plan_set_groups(struct dns_plan_builder *builder,

@@ -15,15 +15,17 @@ static bool status_check_query(const struct stats *stats,
     const struct slice datacenter = slice_str(stats->config->datacenter);
     const struct prepared_access access =
         prepared_access_check(reader, stats->acl, query, datacenter, false, clock_wall_ns());
-    const struct prepared_text name = prepared_access_name(query);
+    const struct prepared_text name = prepared_access_name(query, query->name);
+    const bool fails_over = prepared_fails_over(query) && reg_federation_is_used(stats->federation);
     if (access.fault != PREPARED_TOKEN_WORKS) {
-        problem_report(FROM_STORE, CONDITION_QUERY_TOKEN, slice_str(name.text),
-                       "A query fails because %s",
-                       prepared_access_describe(query, access.fault, datacenter).text);
+        problem_report(FROM_STORE, CONDITION_QUERY_TOKEN, slice_str(name.text), "%s because %s",
+                       access.fault == PREPARED_TOKEN_DENIED && fails_over
+                           ? "A query returns only instances of other datacenters"
+                           : "A query fails",
+                       prepared_access_describe(query, query->name, access.fault, datacenter).text);
         return true;
     }
-    if (access.is_local && prepared_fails_over(query) &&
-        reg_federation_is_used(stats->federation)) {
+    if (access.is_local && fails_over) {
         problem_report(FROM_STORE, CONDITION_QUERY_TOKEN, slice_str(name.text),
                        "A failover fails because " PREPARED_FAULT_PREFIX "\"%s\" is local",
                        name.text);

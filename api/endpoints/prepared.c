@@ -179,9 +179,9 @@ static struct prepared_access query_access(struct api_req *r, const struct reg_p
                                  is_from_failover, clock_wall_ns());
 }
 
-/* Returns NULL unless @q has a token that does not work. Consul's clients compare the first words.
- */
-static const char *execute_denial(struct api_req *r, const struct reg_prepared *q)
+/* Returns NULL unless @q, which the request calls @id, has a token that does not work. Consul's
+ * clients compare the first words. */
+static const char *execute_denial(struct api_req *r, const struct reg_prepared *q, struct slice id)
 {
     const enum prepared_fault fault =
         r->acl != NULL && q->token.len > 0 ? query_access(r, q).fault : PREPARED_TOKEN_WORKS;
@@ -191,7 +191,7 @@ static const char *execute_denial(struct api_req *r, const struct reg_prepared *
     struct buf *text = api_buf(r);
     buf_printf(text, "%s: %s; update the query's Token%c",
                fault == PREPARED_TOKEN_DENIED ? "Permission denied" : "ACL not found",
-               prepared_access_describe(q, fault, handler_datacenter(r)).text, '\0');
+               prepared_access_describe(q, id, fault, handler_datacenter(r)).text, '\0');
     return buf_ok(text) ? text->p : "ACL not found";
 }
 
@@ -223,7 +223,7 @@ static void find_run(struct api_req *r, struct api_resource *res, struct slice i
     int rc = query_begin(r, &run, id, &e);
     const char *denied = rc != 0   ? NULL
                          : explain ? explain_denial(r, &run.q)
-                                   : execute_denial(r, &run.q);
+                                   : execute_denial(r, &run.q, id);
     reg_prepared_end(&run);
     if (!api_find_allowed(res, denied)) {
         return;

@@ -31,6 +31,10 @@ static bool status_is_visible(const struct acl *acl, const struct problem *probl
                    status_may_read_all(acl, ACL_SERVICE) && status_may_read_all(acl, ACL_NODE);
         case NEEDS_NODE:
             return acl_may(acl, ACL_NODE, subject, ACL_READ);
+        case NEEDS_QUERY: /* as in GET /v1/query, acl:write can read every query */
+            return acl_may(acl, ACL_OPERATOR, SLICE_LIT(""), ACL_READ) &&
+                   (acl_may(acl, ACL_QUERY, subject, ACL_READ) ||
+                    acl_may(acl, ACL_ACL, SLICE_LIT(""), ACL_WRITE));
         case NEEDS_SYNC_KEYS:
             return sync_is_visible(acl, subject);
     }

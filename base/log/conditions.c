@@ -136,7 +136,7 @@ const struct condition_row conditions[CONDITION_COUNT] = {
     ROW(DNS_TOKEN, "dns_token", CRITICAL, OPERATOR, ON_AGENTS, 0,
         "Set a token with `rollcall acl set-agent-token dns` on that host. The problem ends with "
         "the next DNS query."),
-    ROW(QUERY_TOKEN, "query_token", WARNING, OPERATOR, 0, 0,
+    ROW(QUERY_TOKEN, "query_token", WARNING, QUERY, 0, 0,
         "Find the query with GET /v1/query. Store a working token in it with PUT /v1/query/ID, or "
         "delete it."),
     ROW(RELOAD_FAILED, "reload_failed", WARNING, OPERATOR,

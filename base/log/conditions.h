@@ -84,6 +84,7 @@ enum condition_access {
     NEEDS_INSTANCES,    /* likewise, and the cause can name an instance on any node */
     NEEDS_ALL_SERVICES, /* the cause can name any service */
     NEEDS_NODE,         /* the subject is the name of a node */
+    NEEDS_QUERY,        /* the subject is the name of a prepared query */
     NEEDS_SYNC_KEYS     /* the subject is the name of a Kubernetes cluster */
 };
 

@@ -65,10 +65,11 @@ struct prepared_access prepared_access_check(struct reg_reader *reader,
     return access;
 }
 
-struct prepared_text prepared_access_name(const struct reg_prepared *query)
+struct prepared_text prepared_access_name(const struct reg_prepared *query, struct slice requested)
 {
-    const struct slice whole = query->name.len > 0 ? query->name : query->id;
-    size_t n = MIN(whole.len, (size_t)(query->name.len > 0 ? NAME_SHOWN_MAX : ID_SHOWN));
+    const bool shows_name = query->name.len > 0 && !slice_ieq(requested, query->id);
+    const struct slice whole = shows_name ? query->name : query->id;
+    size_t n = MIN(whole.len, (size_t)(shows_name ? NAME_SHOWN_MAX : ID_SHOWN));
     while (n > 0 && n < whole.len && ((unsigned char)whole.p[n] & 0xc0) == 0x80) {
         n--; /* do not cut a UTF-8 character */
     }
@@ -79,6 +80,7 @@ struct prepared_text prepared_access_name(const struct reg_prepared *query)
 }
 
 struct prepared_text prepared_access_describe(const struct reg_prepared *query,
+                                              struct slice requested,
                                               enum prepared_fault fault,
                                               struct slice datacenter)
 {
@@ -87,7 +89,7 @@ struct prepared_text prepared_access_describe(const struct reg_prepared *query,
                                                            : "lacks service:read or node:read";
     struct prepared_text clause;
     (void)snprintf(clause.text, sizeof clause.text, PREPARED_FAULT_PREFIX "\"%.70s\" %s in %.*s",
-                   prepared_access_name(query).text, reason,
+                   prepared_access_name(query, requested).text, reason,
                    (int)MIN(datacenter.len, (size_t)DATACENTER_SHOWN_MAX),
                    datacenter.p); /* it fits */
     return clause;

@@ -40,11 +40,13 @@ struct prepared_access prepared_access_check(struct reg_reader *reader,
 struct prepared_text {
     char text[200];
 };
-/* Returns the name of @query. For an unnamed query, it returns only the beginning of the ID,
- * because the whole ID permits changing the query. */
-struct prepared_text prepared_access_name(const struct reg_prepared *query);
-/* Returns a clause that names @query and its @fault. */
+/* Returns the name of @query for a caller who has @requested it by that name or ID. It returns the
+ * beginning of the ID if the query has no name, or if the caller knows only the ID. The name needs
+ * query:read, and the whole ID permits changing an unnamed query. */
+struct prepared_text prepared_access_name(const struct reg_prepared *query, struct slice requested);
+/* Returns a clause that names @query in the same way, and its @fault. */
 struct prepared_text prepared_access_describe(const struct reg_prepared *query,
+                                              struct slice requested,
                                               enum prepared_fault fault,
                                               struct slice datacenter);
 

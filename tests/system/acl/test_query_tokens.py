@@ -123,6 +123,52 @@ def test_a_token_for_some_services(server):
     assert_fails(node, "other", DENIED, reason)
 
 
+def test_only_a_reader_of_the_query_learns_its_name(server):
+    node = start_server(server)
+    token = create_token(node, "team")
+    query_id = create_query(node, "merger", token)
+    register(node, "alias", "10.0.0.2", Address=f"{query_id}.query.consul")
+    node.delete(f"/v1/acl/token/{token['AccessorID']}")
+    reason = f'the token of prepared query "{query_id[:8]}..." does not exist in dc1'
+    for spelling in (query_id, query_id.upper()):
+        assert_fails(node, spelling, MISSING, reason)
+    assert extended_error(node, "alias.service.consul") == reason
+
+    wait_problem(node, "query_token", Subject="merger")
+    for rules, is_shown in [
+        ("", False),
+        ('query "other" { policy = "read" }', False),
+        ('query "merger" { policy = "read" }', True),
+        ('acl = "write"', True),
+    ]:
+        secret = node.create_token(f'operator = "read" {rules}')
+        assert ("merger" in node.cli("status", token=secret).stdout.decode()) == is_shown, rules
+
+
+@pytest.mark.parametrize("has_split", [False, True], ids=["plain", "split"])
+def test_a_service_omits_its_aliases_of_broken_queries(server, has_split):
+    node = start_server(server)
+    token = create_token(node, "team")
+    create_query(node, "broken", token)
+    create_query(node, "front", create_token(node, "other"))
+
+    def add_alias(number, query, tag):
+        instance = {"Service": "alias", "Address": f"{query}.query.consul", "Tags": [tag]}
+        body = {"Node": f"host-{number:02}", "Address": "10.1.0.1", "Service": instance}
+        node.put("/v1/catalog/register", body)
+
+    for number in range(20):  # more than the aliases that a plan retains
+        add_alias(number, "broken", "v1")
+    add_alias(20, "front", "v2")
+    if has_split:
+        node.output("routes", "split", "-lookups", "alias", "v1=90", "v2=10")
+    node.delete(f"/v1/acl/token/{token['AccessorID']}")
+    for _ in range(30):
+        records = [str(each[0]) for each in node.query("alias.service.consul").answer]
+        assert records == ["front.query.consul.", "10.0.0.1"]
+    assert '"broken" does not exist' in extended_error(node, "v1.alias.service.consul")
+
+
 def test_an_expired_token_of_a_query_without_a_name(server, tmp_path):
     clocks = Clocks(tmp_path)
     node = start_server(server, env=clocks.env)
@@ -170,6 +216,13 @@ def test_failover(server):
         assert_works(each, "remote")
         assert_fails(each, "local", MISSING, reason("local", "does not exist in dc1"))
     wait_problem(node, "query_token", Subject="local")
+    cause = wait_problem(node, "query_token", Subject="remote")["Cause"]
+    assert cause.startswith("A query returns only instances of other datacenters")
+    dns_token = create_token(primary, "dns")["SecretID"]
+    wait_known(node, dns_token)
+    set_dns_token(node, dns_token)
+    register(node, "alias", "10.0.0.2", Address="remote.query.consul")
+    assert str(node.query("alias.service.consul").answer[0][0]) == "remote.query.consul."
     register(node, "web", "10.0.0.1")
     assert_works(agent, "local")
 
