@@ -337,7 +337,8 @@ static void a_query_may_be_written_before_its_token(void **state)
     test_client_open(&t, &c);
     assert_non_null(strstr(manage(&c, "POST /v1/query", query), "\"ID\""));
     assert_non_null(strstr(manage(&c, "GET /v1/query", ""), "\"Token\":\"yet to come\""));
-    assert_non_null(strstr(manage(&c, "GET /v1/query/q/execute", ""), "\"Nodes\":[]"));
+    assert_non_null(strstr(manage(&c, "GET /v1/query/q/execute", ""), "ACL not found"));
+    assert_int_equal(c.status, 403);
     token(REG_ACL_CREATE, MADE, "yet to come", ACL_MANAGEMENT_ID);
     assert_non_null(strstr(manage(&c, "GET /v1/query/q/execute", ""), "10.0.0.1"));
     can_seal = false; /* without a key it is neither told nor taken */

@@ -39,6 +39,8 @@ static void test_an_instance_is_omitted_at_its_first_failing_stage(void **state)
     const struct dns_settings dns = {.only_passing = false};
     const struct api_server server = {.store = store.reg, .dns_settings = &dns};
     struct api_req request = {.server = &server, .reader = store.rd};
+    const struct selection all =
+        selection_without_split(slice_of(NULL, 0), (struct zone_share){.preferred = false});
 
     reg_read_begin(store.rd);
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
@@ -52,7 +54,8 @@ static void test_an_instance_is_omitted_at_its_first_failing_stage(void **state)
                                       .interface = cases[i].interface,
                                       .service = SLICE_LIT("web"),
                                       .tag = slice_str(cases[i].tag),
-                                      .acl = acl};
+                                      .acl = acl,
+                                      .selection = all};
         const struct slice id = slice_str(cases[i].id);
         struct reg_service s;
         assert_true(reg_service_find(store.rd, SLICE_LIT("n1"), id, &s));
