@@ -5,7 +5,9 @@
  *                               ▲                               │
  *                               └──── another name to ask ◄─────┘
  *
- * After a question for a name the query is answered as if it had just come, since more is known. */
+ * After a question for a name the query is answered as if it had just come, since more is known.
+ * A response from another server is kept and completed instead, because that server would choose
+ * the split group and the instance again. */
 #include "dns/asker.h"
 
 #include <assert.h>
@@ -170,14 +172,31 @@ static struct slice asker_find_last_response(struct dns_asker *asker, struct dns
 }
 
 /* Writes the response from a server's @reply, and returns its length. Returns 0 if a round for its
- * CNAME has begun. The query is then forwarded again, which needs one more round to be left. */
+ * CNAME has begun. The response is then in `incomplete`. */
 static size_t asker_answer_from_server(struct dns_asker *asker, struct slice reply, uint8_t *out)
 {
     size_t len = 0;
     const enum dns_outcome outcome =
         dns_respond_from_server(asker->responder, &asker->request, reply, out, &len);
-    const bool asks = outcome == DNS_RELAYED && asker->rounds + 1 < DNS_ASKER_ROUNDS;
-    return asks && asker_ask(asker) == 0 ? 0 : len;
+    if (outcome != DNS_RELAYED || asker->rounds >= DNS_ASKER_ROUNDS) {
+        return len;
+    }
+    buf_add(&asker->incomplete, out, len);
+    if (buf_ok(&asker->incomplete) && asker_ask(asker) == 0) {
+        return 0;
+    }
+    buf_fini(&asker->incomplete);
+    return len;
+}
+
+/* Writes the kept response with the records for its CNAME, frees it, and returns its length. */
+static size_t asker_complete_response(struct dns_asker *asker, uint8_t *out)
+{
+    size_t len = 0;
+    (void)dns_respond_from_server(asker->responder, &asker->request, buf_slice(&asker->incomplete),
+                                  out, &len);
+    buf_fini(&asker->incomplete);
+    return len;
 }
 
 /* No recursor can be asked, for the reason @rc: write the answer without it. A CNAME then goes
@@ -189,7 +208,8 @@ static size_t asker_give_up(struct dns_asker *asker, int rc, uint8_t *out)
     size_t len = 0;
     if (last.len > 0) {
         len = asker_answer_from_server(asker, last, out);
-        memcpy(out + DNS_HEADER_SIZE, query.name, query.name_len); /* in the caller's spelling */
+        uint8_t *response = len > 0 ? out : (uint8_t *)asker->incomplete.p;
+        memcpy(response + DNS_HEADER_SIZE, query.name, query.name_len); /* the caller's spelling */
         return len;
     }
     if (asker_has_recursors_for_address(asker)) {
@@ -238,7 +258,8 @@ static size_t asker_answer_or_ask(struct dns_asker *asker,
         }
     }
     dns_respond_heard(responder, &asker->up, reply, n, asker->request.now);
-    return asker_answer_again(asker, out);
+    return asker->incomplete.len > 0 ? asker_complete_response(asker, out)
+                                     : asker_answer_again(asker, out);
 }
 
 static void on_reply(struct dns_relay_req *req, const uint8_t *reply, size_t n)
@@ -321,6 +342,7 @@ size_t dns_asker_begin(struct dns_asker *asker, uint8_t *out)
     asker->request.from = &asker->from;
     asker->rounds = 0;
     asker->fetches = 0;
+    asker->incomplete = (struct buf)BUF_INIT;
     int rc = asker_ask(asker);
     return rc == 0 ? 0 : asker_give_up(asker, rc, out);
 }
@@ -336,5 +358,6 @@ void dns_asker_cancel(struct dns_asker *asker)
         dns_confirm_cancel(&asker->wait);
     } else {
         dns_relay_cancel(asker->relay, &asker->req);
+        buf_fini(&asker->incomplete);
     }
 }

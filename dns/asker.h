@@ -35,6 +35,7 @@ struct dns_asker {
     unsigned rounds;
     enum dns_transport relay_transport; /* of the pending message to the recursors */
     unsigned fetches;
+    struct buf incomplete; /* another server's response, while a recursor resolves its CNAME */
     uint8_t forwarded[DNS_ASKER_FORWARDED_MAX];
 };
 

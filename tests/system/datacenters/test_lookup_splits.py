@@ -1,5 +1,6 @@
 """A lookup in another datacenter follows the split of that datacenter."""
 
+import dns.rdatatype
 import pytest
 
 from tests.system.client_agents.lookup_splits import (
@@ -14,6 +15,8 @@ from tests.system.client_agents.lookup_splits import (
     wait_resolved_to,
 )
 from tests.system.datacenters.federation import secondary, settings, wait_federated, wait_known
+from tests.system.dns.helpers import register
+from tests.system.dns.recursor import QUERIED_NAMES, running_recursor
 
 pytestmark = pytest.mark.ci
 
@@ -60,3 +63,23 @@ def test_the_translated_address_decides_the_family(server):
     set_split(dc2, 0, 100)
     found = dc1.query(REMOTE, "AAAA").answer
     assert [record.address for each in found for record in each] == ["2001:db8::2"]
+
+
+def test_forwarded_query_keeps_its_group_while_the_recursor_responds(server, client_agent):
+    """The query that makes an agent resolve the canary's host name must return the canary."""
+    with running_recursor() as recursor:
+        dc1 = server(config=settings("dc1", recursors=[recursor]))
+        dc2 = server(config=settings("dc2", dc1))
+        plain = client_agent(dc1, name="plain")
+        recursing = client_agent(dc1, name="recursing", config={"recursors": [recursor]})
+        wait_federated(dc1, dc2)
+        register(dc2, "stable", "10.0.0.1", {"Service": "web", "Tags": ["v1"]})
+        canary = {"Service": "web", "Tags": ["v2"]}
+        register(dc2, "canary", "10.0.0.2", canary)
+        set_split(dc2, 50, 50)
+        for n, node in enumerate([dc1, plain, recursing] * 20):
+            host = f"remote{n}.example.test."
+            register(dc2, "canary", "10.0.0.2", {**canary, "Address": host})
+            responses = (node.query(REMOTE, tcp=n % 2 == 1) for _ in range(1000))
+            response = next(each for each in responses if host in QUERIED_NAMES)
+            assert response.answer[0].rdtype == dns.rdatatype.CNAME, node.name
