@@ -490,10 +490,13 @@ static size_t answer_bare(const struct dns_zone *zone,
  * name before it sends the client's type. If the full name has a CNAME, Unbound follows it, and
  * never requests the SRV records. Consul's NXDOMAIN for service.consul prevents that, because
  * Unbound then stops minimizing, but with strict minimization the lookup fails. After REFUSED,
- * Unbound also stops by default, and continues with the next label in strict mode. */
+ * Unbound also stops by default, and continues with the next label in strict mode.
+ *
+ * Only Unbound sets CD in these queries. PowerDNS Recursor does not need REFUSED, and would repeat
+ * the query at every server, including one that is down. */
 static bool answer_stops_minimization(const struct dns_query *query, const struct dns_plan *plan)
 {
-    return plan->stops_minimization && (query->flags & DNS_FLAG_RD) == 0;
+    return plan->stops_minimization && (query->flags & (DNS_FLAG_RD | DNS_FLAG_CD)) == DNS_FLAG_CD;
 }
 
 size_t dns_answer_render(struct dns_renderer *renderer,

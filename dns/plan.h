@@ -97,7 +97,7 @@ struct dns_plan {
     bool for_subnet;         /* the answer is for the client's subnet only (ECS scope) */
     bool units_in_authority; /* the units' answers belong there (name servers of a SOA) */
     bool alias_ttl;          /* what the alias leads to lives no longer than the alias */
-    bool stops_minimization; /* a query without the RD bit is refused: dns_answer_render() */
+    bool stops_minimization; /* Unbound's minimized query is refused: dns_answer_render() */
     bool editable;           /* it is the head of its own builder: dns_plan_editor() */
     uint64_t subject;        /* the service that was asked for (registry/lookups/demand.h); 0: none */
     uint64_t cached_service; /* on a client agent, the key for reg_cache_port.used(); 0: none */

@@ -26,6 +26,7 @@ enum {
     AAAA = 28,
     SRV = 33,
     ANY = 255,
+    CD = 0x10,
     RD = 0x100
 };
 
@@ -395,11 +396,13 @@ static void minimized_query_above_aliases_is_refused(void **state)
     (void)state;
     struct world *w = world_of_web();
     const struct ask resolver[] = {
-        {"service.consul", A, "REFUSED qr\n", 0, 0},
-        {"service.admin.port.dc1.dc.consul", A, "REFUSED qr\n", 0, 0},
-        {"query.consul", A, "REFUSED qr\n", 0, 0},
-        {"node.dc1.consul", A, "REFUSED qr\n", 0, 0},
-        {"service.consul", A, "NOERROR qr aa rd\n" SOA_AT("service.consul"), RD, 0},
+        {"service.consul", A, "REFUSED qr cd\n", CD, 0},
+        {"service.admin.port.dc1.dc.consul", A, "REFUSED qr cd\n", CD, 0},
+        {"query.consul", A, "REFUSED qr cd\n", CD, 0},
+        {"node.dc1.consul", A, "REFUSED qr cd\n", CD, 0},
+        {"service.consul", A, "NOERROR qr aa rd cd\n" SOA_AT("service.consul"), RD | CD, 0},
+        /* PowerDNS Recursor would repeat a refused query at every server. */
+        {"service.consul", A, "NOERROR qr aa\n" SOA_AT("service.consul"), 0, 0},
     };
     ASK_ALL(w, resolver);
     world_free(w);
