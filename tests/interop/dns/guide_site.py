@@ -11,6 +11,7 @@ validation. Packages are installed only on the machine's private disk.
 
 import contextlib
 import fcntl
+import shlex
 from pathlib import Path
 
 import pytest
@@ -93,7 +94,7 @@ def connect(machine):
 
 
 def install_programs(machine):
-    source = Path(__file__).with_name("lookup.c")
+    source = shlex.quote(str(Path(__file__).with_name("lookup.c")))
     for libc, compiler in COMPILERS.items():
         machine.output(f"{compiler} {source} -o /usr/local/bin/lookup-{libc} -lresolv")
     for package in PACKAGES:

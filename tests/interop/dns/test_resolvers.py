@@ -6,9 +6,11 @@ with Rollcall.
 
 import collections
 import contextlib
+import functools
 import ipaddress
 import itertools
 import os
+import subprocess
 from typing import NamedTuple
 
 import pytest
@@ -28,6 +30,7 @@ from tests.support.programs import conda_program, require
 pytestmark = [pytest.mark.release, pytest.mark.long, pytest.mark.downloads]
 
 ADMIN_PORT = 9090
+MUSL_ADDRESSES_MAX = 48
 NODE_ADDRESS = "10.3.0.2"
 # For each service: the registered addresses, and the IP addresses that they resolve to.
 SMALL = {
@@ -111,10 +114,20 @@ PHASES = {
 }
 
 
+@functools.cache
+def musl_uses_tcp():
+    command = ["dpkg-query", "--show", "--showformat=${source:Upstream-Version}", "musl"]
+    version = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+    return tuple(map(int, version.split("."))) >= (1, 2, 4)
+
+
 def is_documented_limit(client, phase, lookup):
     """Return whether the guide says that this lookup can miss instances."""
     if lookup.service in LARGE:
-        return client.endswith("/musl") and phase != "limit"
+        if not client.endswith("/musl") or phase == "limit":
+            return False
+        needs_too_many = not lookup.is_partial and len(lookup.expected()) > MUSL_ADDRESSES_MAX
+        return not musl_uses_tcp() or (lookup.kind != "SRV" and needs_too_many)
     if lookup.kind != "SRV" or lookup.service not in HOST_NAMES or lookup.name.startswith("_"):
         return False
     is_cached = client.startswith(guide.CACHING_STUB) and lookup.follows_address_lookup
