@@ -183,18 +183,30 @@ static void group_put(struct answer *answer, unsigned group, uint32_t limit)
     }
 }
 
-/* Writes one group. The other groups of an SRV plan follow only if all of them fit, because the
- * weights of a part would not express the shares. */
-static void groups_put(struct answer *answer)
+/* Writes the addresses of the group @drawn. Resolvers and glibc repeat a query whose response is
+ * truncated or large. Each repetition draws again, which would favor the small groups. So while
+ * there are several groups, a response is small and never truncated. */
+static void groups_put_addresses(struct answer *answer, unsigned drawn)
+{
+    const struct dns_plan *plan = answer->plan;
+    const bool has_other_groups = answer->first > 0 || plan->groups.end[drawn] < plan->n_units;
+    /* A name with a CNAME has no other record (RFC 1034 3.6.2). */
+    const bool is_alias = plan->rrs[unit_at(answer, 0)->first].type == DNS_TYPE_CNAME;
+    if (has_other_groups && answer->answers_max > UDP_PLAIN_ANSWERS_MAX) {
+        answer->answers_max = UDP_PLAIN_ANSWERS_MAX;
+    }
+    group_put(answer, drawn, is_alias ? 1 : units_limit(answer));
+    answer->cut = answer->cut && (!has_other_groups || answer->n_answers == 0);
+}
+
+/* Writes the SRV records of the group @drawn. The other groups follow only if all of them fit,
+ * because the weights of a part would not express the shares. */
+static void groups_put_services(struct answer *answer, unsigned drawn)
 {
     enum { SRV_SIZE_MIN = 21 };
     const struct dns_plan *plan = answer->plan;
-    const unsigned drawn = group_choose(answer);
-    answer->first = group_start(&plan->groups, drawn);
-    /* A name with a CNAME has no other record (RFC 1034 3.6.2). */
-    const bool is_alias = plan->rrs[unit_at(answer, 0)->first].type == DNS_TYPE_CNAME;
-    group_put(answer, drawn, is_alias ? 1 : units_limit(answer));
-    if (!plan->groups.offers_all || answer->chosen == plan->n_units) {
+    group_put(answer, drawn, units_limit(answer));
+    if (answer->chosen == plan->n_units) {
         return;
     }
     const struct answer one_group = *answer;
@@ -206,6 +218,17 @@ static void groups_put(struct answer *answer)
     if (answer->cut) {
         *answer = one_group;
         answer->cut = true;
+    }
+}
+
+static void groups_put(struct answer *answer)
+{
+    const unsigned drawn = group_choose(answer);
+    answer->first = group_start(&answer->plan->groups, drawn);
+    if (answer->plan->groups.offers_all) {
+        groups_put_services(answer, drawn);
+    } else {
+        groups_put_addresses(answer, drawn);
     }
 }
 

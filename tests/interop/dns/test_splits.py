@@ -112,6 +112,20 @@ def test_canary_with_a_host_name_keeps_its_share(site, node, resolver):
     assert_canary_share(count_tags(site.lookups("glibc", "A", "hosted.service.consul", LOOKUPS)))
 
 
+@pytest.mark.parametrize("resolver", guide.RESOLVERS)
+def test_large_group_keeps_its_share(site, node, resolver):
+    """A client repeats its query after a large response, and could then draw the canary."""
+    for n in range(42):
+        tag, address = ("v3", f"10.3.0.{n}") if n < 2 else ("v2", f"10.2.0.{n}")
+        register(node, f"m{n}", "10.1.0.1", {"Service": "big", "Address": address, "Tags": [tag]})
+    split(node, "big", "v2=95", "v3=5")
+    path = "/v1/health/service/big?passing"
+    until("the split", lambda: node.request("GET", path).headers["X-Rollcall-Split"])
+    site.use_resolver(resolver)
+    results = site.lookups("glibc", "BOTH", "big.service.consul", LOOKUPS)
+    assert_canary_share(collections.Counter(f"v{min(each).split('.')[1]}" for each in results))
+
+
 def test_haproxy_follows_the_srv_weights(node, tmp_path):
     def wait_for(*tags):
         expected = sorted(f"{address}#{PORT}" for address, tag in TAGS.items() if tag in tags)

@@ -133,6 +133,8 @@ def check_gateway(node, expected):
 
 def check_dns(node, groups):
     assert by_id(srv_weights(node)) == pytest.approx(portions(groups), abs=1e-4)
+    if len(groups) > 1 and max(map(len, groups)) > 8:
+        return  # an address response has only some instances of such a group
     expected = {frozenset(group): sum(group.values()) for group in groups} or {frozenset(): 1}
     found = fractions(address_sets(node, LOOKUPS))
     assert set(found) <= set(expected)

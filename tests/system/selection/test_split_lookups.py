@@ -63,6 +63,21 @@ def test_each_address_response_has_one_group(node):
     assert 0.03 < shares[frozenset({"b1"})] < 0.07
 
 
+def test_address_response_gives_no_reason_for_a_second_draw(server):
+    node = server(config={"dns_config": {"enable_truncate": True}})
+    for number in range(1, 43):
+        add(node, f"a{number}", "v2" if number <= 40 else "v3")
+    set_split(node, v2=50, v3=50)
+    for options, sizes in [({}, {2, 3}), ({"use_edns": 0, "payload": 4096}, {2, 8})]:
+        found = list(responses(node, 600, **options))
+        assert {len(records(each)) for each in found} == sizes
+        assert not any(each.flags & dns.flags.TC for each in found)
+    assert len({record for each in found for record in records(each)}) == 42
+    set_split(node, v2=100, v3=0)
+    assert node.query(NAME).flags & dns.flags.TC
+    assert len(records(node.query(NAME, tcp=True))) == 40
+
+
 def test_srv_weights_express_the_shares(node):
     set_split(node, v2=95, v3=5)
     assert fractions(srv_weights(node)) == pytest.approx({1: 0.475, 2: 0.475, 3: 0.05}, abs=1e-4)
