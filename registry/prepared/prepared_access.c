@@ -9,30 +9,8 @@
 #include "registry/acl/acl_grant.h"
 #include "registry/acl/acl_mode.h"
 #include "registry/prepared/prepared_token.h"
-#include "registry/query/visibility.h"
 
 enum { NAME_SHOWN_MAX = 64, ID_SHOWN = 8, DATACENTER_SHOWN_MAX = 32 };
-
-/* Rules match the case of a name and queries do not, so the name of an instance can also match. */
-static bool prepared_access_reads_service(struct reg_reader *reader,
-                                          const struct acl *acl,
-                                          struct slice service)
-{
-    if (acl_may(acl, ACL_SERVICE, service, ACL_READ)) {
-        return true;
-    }
-    struct reg_iter it;
-    struct reg_service instance;
-    bool reads = false;
-    const struct acl *filter = reg_read_as(reader, NULL);
-    reg_instances(reader, &it, service);
-    while (!reads && reg_instances_next(&it, &instance)) {
-        reads = acl_may(acl, ACL_SERVICE, instance.name, ACL_READ);
-    }
-    reg_iter_end(&it);
-    (void)reg_read_as(reader, filter);
-    return reads;
-}
 
 struct prepared_access prepared_access_check(struct reg_reader *reader,
                                              const struct acl_config *config,
@@ -56,8 +34,7 @@ struct prepared_access prepared_access_check(struct reg_reader *reader,
         access.fault = PREPARED_TOKEN_EXPIRED;
     } else if (access.acl == NULL || !acl_check_any(access.acl, ACL_NODE, ACL_READ) ||
                !acl_check_any(access.acl, ACL_SERVICE, ACL_READ) ||
-               (!is_template &&
-                !prepared_access_reads_service(reader, access.acl, query->service))) {
+               (!is_template && !acl_check(access.acl, ACL_SERVICE, query->service, ACL_READ))) {
         access.fault = PREPARED_TOKEN_DENIED;
     } else {
         access.fault = PREPARED_TOKEN_WORKS;
@@ -84,7 +61,8 @@ struct prepared_text prepared_access_describe(const struct reg_prepared *query,
                                               enum prepared_fault fault,
                                               struct slice datacenter)
 {
-    const char *reason = fault == PREPARED_TOKEN_MISSING   ? "does not exist"
+    /* The leader deletes expired tokens, so a missing token may have expired. */
+    const char *reason = fault == PREPARED_TOKEN_MISSING   ? "does not exist or has expired"
                          : fault == PREPARED_TOKEN_EXPIRED ? "has expired"
                                                            : "lacks service:read or node:read";
     struct prepared_text clause;
