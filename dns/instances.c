@@ -169,6 +169,10 @@ static bool instances_admit(struct instances *is, struct instance *in)
     struct lookup *lookup = is->lookup;
     struct candidate candidate;
     struct reg_node node;
+    if (!lookup_may_show(lookup, ACL_SERVICE, in->service.name) ||
+        !lookup_may_show(lookup, ACL_NODE, in->service.node)) {
+        return false;
+    }
     const bool is_healthy = candidate_read(&is->candidates, &in->service,
                                            lookup->zone->options.settings.only_passing, &candidate);
     if (candidate.node == NULL ||
@@ -208,6 +212,9 @@ static enum zone_setting instances_zone_setting(const struct instances *is)
     struct lookup *lookup = is->lookup;
     if (lookup->ask->caller_zone.len == 0 && lookup->ask->zone_key == 0) {
         return ZONE_SETTING_OFF; /* no client of this server has a zone */
+    }
+    if (!lookup_may_show(lookup, ACL_SERVICE, is->service)) {
+        return ZONE_SETTING_OFF;
     }
     const enum zone_setting setting =
         zone_service_setting(lookup->rd, is->service, lookup->instances_left);
@@ -420,7 +427,8 @@ static void chase_node(struct lookup *lookup,
 {
     struct reg_node node;
     lookup_dep_add(lookup, REG_W_NODE, ask->name);
-    if (!reg_node_find(lookup->rd, ask->name, &node)) {
+    if (!lookup_may_show(lookup, ACL_NODE, ask->name) ||
+        !reg_node_find(lookup->rd, ask->name, &node)) {
         return;
     }
     struct dns_place places[DNS_PLACES_MAX];

@@ -35,6 +35,8 @@ struct dns_deps {
     } dep[DNS_DEPS_MAX];
 };
 
+struct dns_preview;
+
 /* What look-ups need beside the question. */
 struct dns_lookup_context {
     const struct dns_zone *zone;
@@ -44,6 +46,7 @@ struct dns_lookup_context {
     unsigned instances_max; /* that may be read for one plan */
     struct dns_plan *outdated; /* an earlier plan for the same question and rights, or NULL */
     size_t editable_size_max;  /* 0 if the plan will not be cached */
+    struct dns_preview *preview; /* NULL for the query of a DNS client */
 };
 
 /* Plan the answer to @ask, which is parsed and not foreign. The reader is outside of any bracket.

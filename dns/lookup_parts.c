@@ -51,14 +51,15 @@ enum prepared_fault lookup_read_as_query(struct lookup *lookup, const struct reg
     lookup_dep_add(lookup, REG_W_ACL_TOKENS, slice_of(NULL, 0));
     lookup_dep_add(lookup, REG_W_ACL_POLICIES, slice_of(NULL, 0));
     lookup_dep_add(lookup, REG_W_ACL_ROLES, slice_of(NULL, 0));
+    if (lookup->preview != NULL) {
+        lookup->preview->uses_query_token = true;
+    }
+    const int64_t now_ns = lookup->preview != NULL ? lookup->preview->now_ns : clock_wall_ns();
     const struct prepared_access access =
         prepared_access_check(lookup->rd, options->acl, prepared, slice_str(options->datacenter),
-                              lookup->ask->definition != NULL, clock_wall_ns());
+                              lookup->ask->definition != NULL, now_ns);
     if (access.expires) {
         lookup->deps->asker = true; /* nothing tells when it expires */
-    }
-    if (access.fault == PREPARED_TOKEN_DENIED) {
-        lookup_dep_add(lookup, REG_W_SERVICE, prepared->service);
     }
     if (access.acl != NULL) {
         (void)reg_read_as(lookup->rd, access.acl);
@@ -83,6 +84,9 @@ void lookup_refuse_query(struct lookup *lookup, const struct prepared_text *reas
     builder->head.denied = true;
     builder->head.denial = dns_plan_ref(builder, (const uint8_t *)reason->text,
                                         strnlen(reason->text, REASON_MAX), DNS_SUFFIX_ROOT);
+    if (lookup->preview != NULL) {
+        lookup->preview->refusal = *reason;
+    }
 }
 
 /* ---- names ---- */

@@ -7,6 +7,7 @@
 
 #include "dns/lookup.h"
 #include "dns/place.h"
+#include "dns/preview.h"
 #include "registry/catalog/coord.h"
 #include "registry/prepared/prepared_access.h"
 #include "registry/prepared/prepared_run.h"
@@ -16,6 +17,7 @@ struct lookup {
     struct reg_reader *rd;
     const struct acl *as;                         /* the permissions of the DNS token */
     const struct reg_prepared *authorizing_query; /* set by lookup_read_as_query() */
+    struct dns_preview *preview;                  /* NULL for the query of a DNS client */
     struct dns_plan_builder *builder;
     struct dns_plan_builder *editor; /* of the outdated plan; NULL if there is none to update */
     const struct dns_ask *ask;
@@ -34,6 +36,15 @@ struct lookup {
     unsigned n_broken_aliases;
     struct prepared_text broken_alias;
 };
+
+/* Returns false if the caller of a preview cannot read @name. The reader does not check this while
+ * it applies the token of a prepared query. */
+static inline bool lookup_may_show(const struct lookup *lookup,
+                                   enum acl_resource resource,
+                                   struct slice name)
+{
+    return lookup->preview == NULL || acl_may(lookup->preview->caller, resource, name, ACL_READ);
+}
 
 /* Gives @node and @instance, which may be NULL, their WAN addresses if the question asks for them.
  * They are valid until the next call. */

@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/net/ip.h"
+#include "dns/preview.h"
 #include "dns/respond.h"
 #include "dns/text.h"
 #include "registry/history/history.h"
@@ -148,15 +149,30 @@ static void once_tell(const uint8_t *msg,
 struct once_room {
     struct dns_responder responder;
     uint8_t answer[DNS_MESSAGE_MAX];
+    size_t answer_len;
     char text[DATA_TEXT];
 };
+
+/* Reports the split of the plan that @responder has rendered. */
+static void once_describe_split(const struct dns_responder *responder,
+                                struct dns_once_result *result)
+{
+    const struct dns_groups *groups = &responder->preview->groups;
+    unsigned n_groups = 0;
+    for (unsigned i = 0; groups->is_split && i < SELECTION_GROUPS; i++) {
+        n_groups += groups->share[i] > 0;
+    }
+    result->split_group = n_groups > 0 ? responder->renderer.split_group : 0;
+    result->has_other_groups = n_groups > 1;
+    result->offers_all_groups = groups->offers_all;
+}
 
 static int once_respond(struct reg_reader *rd,
                         const struct dns_options *options,
                         const struct dns_once *question,
                         const struct dns_out *query,
                         struct once_room *room,
-                        size_t *len,
+                        struct dns_once_result *result,
                         struct errmsg *e)
 {
     struct dns_options own = *options;
@@ -164,22 +180,33 @@ static int once_respond(struct reg_reader *rd,
     own.settings.recursors.n = 0;
     own.rates = NULL;
     own.caller_zones = (struct zone_map){.agent_zone = question->zone};
-    int rc = dns_responder_init(&room->responder, rd, &own, clock_mono_ns(), e);
+    struct dns_responder *responder = &room->responder;
+    int rc = dns_responder_init(responder, rd, &own, question->seed, e);
     if (rc != 0) {
         return rc;
     }
-    dns_responder_sync(&room->responder);
-    room->responder.rights.as = question->as;
+    dns_responder_sync(responder);
+    struct dns_preview preview = {.caller = question->is_dns_token ? NULL : question->as,
+                                  .now_ns = question->time_ns};
+    responder->preview = &preview;
+    responder->rights.as = question->as;
+    responder->zone.options.acl = options->acl; /* only for the tokens of prepared queries */
     reg_reader_stay(rd, question->index);
     const struct dns_request request = {.msg = query->p,
                                         .n = query->len,
                                         .transport = DNS_TCP,
-                                        .now = (uint32_t)(clock_wall_ns() / 1000000000)};
-    const enum dns_outcome outcome = dns_respond(&room->responder, &request, room->answer, len);
-    if (question->by_zone != NULL) {
-        *question->by_zone = room->responder.deps.by_zone;
+                                        .now = (uint32_t)(clock_wall_ns() / 1000000000),
+                                        .split_group = (uint8_t)question->split_group};
+    enum dns_outcome outcome = dns_respond(responder, &request, room->answer, &room->answer_len);
+    result->fails_over = outcome == DNS_RELAYED && responder->upstream.remote == DNS_REMOTE_FAILOVER;
+    if (result->fails_over) {
+        outcome = dns_respond_again(responder, &request, false, room->answer, &room->answer_len);
     }
-    dns_responder_fini(&room->responder);
+    result->by_zone = responder->deps.by_zone;
+    result->uses_query_token = preview.uses_query_token;
+    result->refusal = preview.refusal;
+    once_describe_split(responder, result);
+    dns_responder_fini(responder);
     return outcome == DNS_ANSWERED
                ? 0
                : err_set(e, E_INVAL, "the name is outside the DNS domain of this cluster");
@@ -188,7 +215,7 @@ static int once_respond(struct reg_reader *rd,
 int dns_answer_once(struct reg *store,
                     const struct dns_options *options,
                     const struct dns_once *question,
-                    const char **rcode,
+                    struct dns_once_result *result,
                     void (*each)(void *arg, const struct dns_once_record *record),
                     void *arg,
                     struct errmsg *e)
@@ -196,7 +223,7 @@ int dns_answer_once(struct reg *store,
     uint8_t bytes[QUERY_MAX];
     struct dns_out query = {.p = bytes, .max = sizeof bytes};
     struct reg_reader *rd;
-    size_t len = 0;
+    *result = (struct dns_once_result){.rcode = ""};
     int rc = once_query(question, &query, e);
     if (rc != 0) {
         return rc;
@@ -206,10 +233,10 @@ int dns_answer_once(struct reg *store,
     }
     struct once_room *room = calloc(1, sizeof *room);
     rc = room == NULL ? err_set(e, E_NOMEM, "out of memory")
-                      : once_respond(rd, options, question, &query, room, &len, e);
+                      : once_respond(rd, options, question, &query, room, result, e);
     if (rc == 0) {
-        *rcode = dns_text_rcode(dns_reply_rcode(room->answer));
-        once_tell(room->answer, len, room->text, each, arg);
+        result->rcode = dns_text_rcode(dns_reply_rcode(room->answer));
+        once_tell(room->answer, room->answer_len, room->text, each, arg);
     }
     reg_reader_close(rd);
     free(room);

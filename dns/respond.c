@@ -15,6 +15,7 @@
 #include "base/log/log.h"
 #include "base/log/metrics.h"
 #include "base/net/ip.h"
+#include "dns/preview.h"
 #include "dns/recursors.h"
 #include "dns/text.h"
 #include "registry/cache/zone_subnets.h"
@@ -319,10 +320,14 @@ static struct dns_plan *respond_plan_make(struct dns_responder *responder, const
         .instances_max = may ? UINT_MAX : DNS_PLAN_FREE_INSTANCES,
         .outdated = dns_cache_find_outdated(responder->cache, &responder->ask),
         .editable_size_max = dns_cache_plan_size_max(responder->cache),
+        .preview = responder->preview,
     };
     struct dns_plan *plan = dns_lookup(&context, &responder->ask, &responder->deps);
     if (may || plan != NULL) { /* otherwise retries could keep the budget exhausted */
         dns_planning_took(&responder->planning, clock_mono_ns() - began_ns);
+    }
+    if (plan != NULL && responder->preview != NULL) {
+        responder->preview->groups = plan->groups;
     }
     if (!responder->deps.by_zone) {
         responder->ask.zone_key = 0; /* all zones share the plan */
@@ -386,7 +391,8 @@ static bool respond_plan_find(struct dns_responder *responder,
         respond_set_from(&responder->ask, query, from);
         *plan = respond_plan_make(responder, responder->rights.as);
     }
-    if (*plan != NULL && (*plan)->denied && (*plan)->denial.len == 0) {
+    if (*plan != NULL && (*plan)->denied && (*plan)->denial.len == 0 &&
+        responder->preview == NULL) {
         dns_rights_report_refusal(&responder->rights);
     }
     /* Reverse names: where there are recursors, an address that we do not know is theirs. */

@@ -38,6 +38,7 @@ struct dns_responder {
     struct dns_datacenters *datacenters; /* set by the instance */
     struct dns_last_responses last_responses;
     uint64_t seed;
+    struct dns_preview *preview; /* set by once.c; otherwise NULL */
     /* After DNS_RELAYED: what a recursor is to be asked. */
     struct dns_upstream {
         bool leader; /* no recursor: the query waits for a leader to confirm the store */

@@ -13,6 +13,7 @@
 #include "registry/acl/acl_grant.h"
 #include "registry/acl/acl_replica.h"
 #include "registry/history/history.h"
+#include "registry/query/visibility.h"
 
 #define DNS_TOKEN_ADVICE                                                                        \
     ": run `rollcall acl set-agent-token dns` on each server, with a token from `rollcall acl " \
@@ -57,6 +58,15 @@ bool explain_dns_token(struct api_req *r, struct reg_acl *token, const char **pr
     return found;
 }
 
+/* Resolves @query without keeping its records. Returns false if that fails. */
+static bool resolve_for_comparison(struct api_req *r, struct api_dns_query *query)
+{
+    struct json discarded = json_to(api_buf(r));
+    struct errmsg e;
+    json_obj(&discarded);
+    return r->server->dns(r->server->arg, query, &discarded, &e) == 0;
+}
+
 /* Returns a warning if clients receive another response than @shown, or "". The warning reveals
  * no record that the caller cannot read. */
 static const char *compare_with_dns(struct api_req *r,
@@ -64,26 +74,74 @@ static const char *compare_with_dns(struct api_req *r,
                                     const struct acl *dns_acl,
                                     const char *problem)
 {
-    struct api_dns_query real = *shown;
-    struct json discarded = json_to(api_buf(r));
-    struct errmsg e;
-    real.acl = dns_acl;
-    json_obj(&discarded);
-    if (acl_same(dns_acl, r->acl) || r->server->dns(r->server->arg, &real, &discarded, &e) != 0) {
+    if (acl_same(dns_acl, r->acl) && !shown->uses_query_token) {
         return "";
     }
-    const bool refused =
-        strcmp(real.status, "REFUSED") == 0 && strcmp(shown->status, "REFUSED") != 0;
-    if (refused || real.n_answers < shown->n_answers) {
+    /* Both use the group of @shown and the same seed, so that only their tokens differ. */
+    struct api_dns_query own = *shown;
+    struct api_dns_query real = *shown;
+    real.acl = dns_acl;
+    real.is_dns_token = true;
+    if ((shown->split_group != 0 && !resolve_for_comparison(r, &own)) ||
+        !resolve_for_comparison(r, &real)) {
+        return "";
+    }
+    const bool reads_all = reg_instances_are_all_visible(r->acl);
+    const bool refused = strcmp(real.status, "REFUSED") == 0 && real.refusal.text[0] == '\0' &&
+                         (strcmp(own.status, "REFUSED") != 0 || own.refusal.text[0] != '\0');
+    const bool same_group = real.split_group == own.split_group;
+    const bool has_fewer = same_group || real.n_answers == 0
+                               ? real.n_answers < own.n_answers
+                               : reads_all; /* DNS cannot read the group of @shown */
+    if (refused || (has_fewer && !reg_instances_are_all_visible(dns_acl))) {
         return handler_printf(
             r, "DNS clients receive a different response: status %s, answers: %u. %s", real.status,
             real.n_answers,
             problem != NULL ? problem : "The server's DNS token cannot read all of these records.");
     }
-    return acl_check_all(r->acl, ACL_SERVICE, ACL_READ) && acl_check_all(r->acl, ACL_NODE, ACL_READ)
+    return reads_all || (real.refusal.text[0] != '\0' && own.refusal.text[0] != '\0')
                ? ""
                : "Your token cannot read all services and nodes, so DNS clients may receive more "
                  "records.";
+}
+
+static const char *join_sentences(struct api_req *r, const char *first, const char *second)
+{
+    return handler_printf(r, "%s%s%s", first, first[0] != '\0' ? " " : "", second);
+}
+
+/* Returns @warning with the reasons for the response to @query, and the ways in which it varies. */
+static const char *add_notes(struct api_req *r,
+                             const struct api_dns_query *query,
+                             const char *warning)
+{
+    if (query->refusal.text[0] != '\0') {
+        warning = join_sentences(
+            r, warning,
+            handler_printf(r, "The lookup is refused because %s. Update the query's Token.",
+                           query->refusal.text));
+    }
+    if (query->fails_over) {
+        warning = join_sentences(r, warning,
+                                 "This is the result of this datacenter. The query has a failover, "
+                                 "so DNS clients may receive instances of another datacenter.");
+    }
+    if (query->has_other_groups) {
+        warning = join_sentences(
+            r, warning,
+            query->offers_all_groups
+                ? "The service has a split for lookups, which these weights express. A response "
+                  "that is too small for all instances has one random group."
+                : "The service has a split for lookups, and this response is one random group.");
+    }
+    if (query->by_zone) {
+        warning = join_sentences(r, warning,
+                                 handler_printf(r,
+                                                "The service is zone-aware, and this is the "
+                                                "response for a client in zone \"%.*s\".",
+                                                SLICE_ARGS(query->zone)));
+    }
+    return warning;
 }
 
 static void resolve_test_query(struct api_req *r)
@@ -91,7 +149,8 @@ static void resolve_test_query(struct api_req *r)
     struct api_dns_query query = {.name = api_value(r, "name"),
                                   .type = api_value(r, "type"),
                                   .acl = r->acl,
-                                  .zone = api_caller_zone(r)};
+                                  .zone = api_caller_zone(r),
+                                  .seed = clock_mono_ns()};
     if (query.name.len == 0) {
         api_reply_error(r, 400, "Missing ?name: specify the DNS name to query");
         return;
@@ -100,7 +159,7 @@ static void resolve_test_query(struct api_req *r)
     const char *problem = NULL;
     struct reg_acl token;
     struct api_resource error;
-    int64_t ms;
+    int64_t ms = 0;
     reg_read_begin(r->reader);
     if (r->acl != NULL) { /* the server's token has no history, so the present one is used */
         dns_acl = explain_authorizer(r, explain_dns_token(r, &token, &problem) ? &token : NULL);
@@ -111,6 +170,7 @@ static void resolve_test_query(struct api_req *r)
         api_reply_error(r, error.status, "%s", error.error);
         return;
     }
+    query.time_ns = ms > 0 ? ms * 1000000 : clock_wall_ns();
     struct json j = json_to(api_buf(r));
     struct errmsg e;
     json_obj(&j);
@@ -120,13 +180,7 @@ static void resolve_test_query(struct api_req *r)
         return;
     }
     const char *warning = dns_acl != NULL ? compare_with_dns(r, &query, dns_acl, problem) : "";
-    if (query.by_zone) {
-        warning = handler_printf(r,
-                                 "%s%sThe service is zone-aware, and this is the response for a "
-                                 "client in zone \"%.*s\".",
-                                 warning, warning[0] != '\0' ? " " : "", SLICE_ARGS(query.zone));
-    }
-    json_emit(&j, "Warning:?}", J(warning));
+    json_emit(&j, "Warning:?}", J(add_notes(r, &query, warning)));
     api_reply_json(r, buf_slice(j.b));
 }
 

@@ -74,8 +74,14 @@ struct api_dns_query {
     const struct acl *acl;   /* NULL: everything is visible */
     uint64_t index;          /* of the state to use; 0: the present */
     struct slice zone;       /* of the client; may be empty */
+    /* dns/once.h describes these inputs, and the result. */
+    bool is_dns_token;
+    int64_t time_ns;
+    uint64_t seed;
+    unsigned split_group; /* also a result */
     /* The result: */
-    bool by_zone; /* the response depends on @zone */
+    bool by_zone, uses_query_token, fails_over, has_other_groups, offers_all_groups;
+    struct errmsg refusal;
     const char *status;
     unsigned n_answers;
 };

@@ -62,8 +62,8 @@ const struct cli_command cli_dig = {
     .help =
         "Prints the DNS records for a name in the cluster's domain. The result is limited to the "
         "records that your token can read. Real queries use the server's DNS token, and the "
-        "command "
-        "warns if their response differs. With -at, the command shows the response at that time.",
+        "command warns if their response differs. The stored token of a prepared query also "
+        "applies. With -at, the command shows the response at that time.",
     .example =
         "rollcall dig web.service.consul SRV\n"
         "# The response ten minutes ago\n"

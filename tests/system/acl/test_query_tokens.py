@@ -1,5 +1,7 @@
 """A prepared query whose stored token no longer works is an error that names the query."""
 
+import json
+
 import dns.edns
 import dns.rcode
 import pytest
@@ -19,8 +21,10 @@ from tests.system.status.problems import problems, wait_problem, wait_resolved
 
 READ_NODES = 'node_prefix "" { policy = "read" } '
 READ_CATALOG = READ_NODES + 'service_prefix "" { policy = "read" }'
+READ_OLD_NODES = 'node_prefix "old-" { policy = "read" } service_prefix "" { policy = "read" }'
 FOUND = ("NOERROR", ["10.0.0.1"])
 MISSING, DENIED = "ACL not found", "Permission denied"
+GONE = "does not exist or has expired"
 
 
 def create_token(node, name, rules=READ_CATALOG, datacenters=None, **fields):
@@ -41,6 +45,17 @@ def create_query(node, name, token, service="web", failover=None, **fields):
 
 def execute(node, name):
     return node.request("GET", f"/v1/query/{name}/execute")
+
+
+def dig(node, name, *options, **arguments):
+    """Returns the status, the sorted record data and the warning of `rollcall dig`."""
+    result = json.loads(node.output("dig", "-format=json", *options, name, **arguments))
+    return result["Status"], sorted(each["Data"] for each in result["Answer"]), result["Warning"]
+
+
+def add_instance(node, host, address, service="web", **fields):
+    instance = {"Service": service, "Address": address, **fields}
+    node.put("/v1/catalog/register", {"Node": host, "Address": address, "Service": instance})
 
 
 def assert_works(node, name):
@@ -86,6 +101,10 @@ def test_every_path_names_the_query_and_not_the_dns_token(server, client_agent):
             assert_fails(each, "front", status, front)
             assert_fails(each, "any-web", status, front.replace("front", "any-"))
             assert extended_error(each, "alias.service.consul") == front
+            warning = f"The lookup is refused because {front}. Update the query's Token."
+            for name in ("front.query.consul", "alias.service.consul"):
+                assert dig(each, name) == ("REFUSED", [], warning)
+            assert dig(each, "any-web.query.consul")[:2] == ("REFUSED", [])
             assert lookup(each, "web.service.consul") == FOUND
 
     for each in (node, agent):
@@ -96,7 +115,7 @@ def test_every_path_names_the_query_and_not_the_dns_token(server, client_agent):
     set_rules(node, token, READ_CATALOG)
     assert_works(agent, "front")
     node.delete(f"/v1/acl/token/{token['AccessorID']}")
-    assert_all_fail(MISSING, "does not exist")
+    assert_all_fail(MISSING, GONE)
 
     assert wait_problem(node, "query_token", Subject="front")["Severity"] == "warning"
     node.wait_logged("Problem found", "condition=query_token", "front")
@@ -115,6 +134,10 @@ def test_a_token_for_some_services(server):
     create_query(node, "any-", token, "${name.suffix}", Template={"Type": "name_prefix_match"})
     create_query(node, "other", token, "db")
     assert_works(node, "upper")
+    unused = create_token(node, "unused", READ_NODES + 'service "cart" { policy = "read" }')
+    create_query(node, "empty", unused, "CART")
+    assert execute(node, "empty").json()["Nodes"] == []
+    assert lookup(node, "empty.query.consul") == ("NXDOMAIN", [])
     assert_works(node, "any-web")
     index = node.request("GET", "/v1/query").headers["X-Consul-Index"]
     assert len(node.get(f"/v1/query/upper/execute?at={index}")["Nodes"]) == 1
@@ -123,13 +146,82 @@ def test_a_token_for_some_services(server):
     assert_fails(node, "other", DENIED, reason)
 
 
+def test_a_token_that_hides_every_instance_raises_only_the_condition(server):
+    node = start_server(server)
+    token = create_token(node, "team", READ_OLD_NODES)
+    create_query(node, "front", token)
+    create_query(node, "any-", token, "${name.suffix}", Template={"Type": "name_prefix_match"})
+    create_query(node, "empty", token, "cart")
+    for name in ("any-", "front"):
+        cause = wait_problem(node, "query_token", Subject=name)["Cause"]
+        assert cause.startswith("A query returns no instances") and "lacks node:read" in cause
+    assert "empty" not in [problem["Subject"] for problem in problems(node)]
+    assert execute(node, "front").json()["Nodes"] == []
+    assert lookup(node, "front.query.consul") == ("NXDOMAIN", [])
+    assert dig(node, "front.query.consul") == ("NXDOMAIN", [], "")
+
+    add_instance(node, "old-1", "10.0.0.7")
+    wait_resolved(node, "query_token")
+    assert dig(node, "front.query.consul") == ("NOERROR", ["10.0.0.7"], "")
+
+
+def test_dig_shows_only_records_that_the_caller_can_read(server):
+    node = start_server(server)
+    add_instance(node, "old-1", "10.0.0.7")
+    add_instance(node, "old-2", f"{node.name}.node.consul", "alias")
+    token = create_token(node, "team")
+    create_query(node, "front", token)
+    create_query(node, "indirect", token, "alias")
+    limited = node.create_token(READ_OLD_NODES)
+    other = node.create_token(READ_NODES + 'service "db" { policy = "read" }')
+    for dns_token in (node.create_token(READ_CATALOG), limited, other):
+        set_dns_token(node, dns_token)
+        assert dig(node, "front.query.consul") == ("NOERROR", ["10.0.0.1", "10.0.0.7"], "")
+        status, records, warning = dig(node, "front.query.consul", token=limited)
+        assert (status, records) == ("NOERROR", ["10.0.0.7"]) and warning.startswith("Your token")
+        assert dig(node, "front.query.consul", token=other)[:2] == ("NXDOMAIN", [])
+    assert len(dig(node, "indirect.query.consul")[1]) == 2
+    assert dig(node, "indirect.query.consul", token=limited)[1] == [f"{node.name}.node.consul."]
+
+    index = node.request("GET", "/v1/query").headers["X-Consul-Index"]
+    node.delete(f"/v1/acl/token/{token['AccessorID']}")
+    assert dig(node, "front.query.consul", f"-at={index}")[1] == ["10.0.0.1", "10.0.0.7"]
+
+
+def test_a_refused_dig_does_not_blame_the_dns_token(server):
+    node = start_server(server)
+    assert dig(node, "web.service.consul", token=node.create_token(READ_NODES))[0] == "REFUSED"
+    assert "dns_token" not in [problem["Condition"] for problem in problems(node)]
+
+
+def test_dig_of_a_split_compares_the_same_group(server):
+    node = start_server(server)
+    add_instance(node, "new-1", "10.0.1.1", "api", Tags=["v2"])
+    for number in (2, 3):
+        add_instance(node, f"old-{number}", f"10.0.1.{number}", "api", Tags=["v1"])
+    node.output("routes", "split", "-lookups", "api", "v1=50", "v2=50")
+    note = "The service has a split for lookups, and this response is one random group."
+
+    def warnings_by_size():
+        results = [node.get("/v1/x/dns?name=api.service.consul") for _ in range(60)]
+        return {(len(each["Answer"]), each["Warning"].removesuffix(note)) for each in results}
+
+    assert dig(node, "api.service.consul")[2] == note
+    assert warnings_by_size() == {(1, ""), (2, "")}
+    output = node.output("dig", "api.service.consul", "SRV")
+    assert "answers: 3" in output and "which these weights express" in output
+    set_dns_token(node, node.create_token(READ_OLD_NODES))
+    found = {(size, "DNS token cannot read" in text) for size, text in warnings_by_size()}
+    assert found == {(1, True), (2, False)}
+
+
 def test_only_a_reader_of_the_query_learns_its_name(server):
     node = start_server(server)
     token = create_token(node, "team")
     query_id = create_query(node, "merger", token)
     register(node, "alias", "10.0.0.2", Address=f"{query_id}.query.consul")
     node.delete(f"/v1/acl/token/{token['AccessorID']}")
-    reason = f'the token of prepared query "{query_id[:8]}..." does not exist in dc1'
+    reason = f'the token of prepared query "{query_id[:8]}..." {GONE} in dc1'
     for spelling in (query_id, query_id.upper()):
         assert_fails(node, spelling, MISSING, reason)
     assert extended_error(node, "alias.service.consul") == reason
@@ -166,7 +258,7 @@ def test_a_service_omits_its_aliases_of_broken_queries(server, has_split):
     for _ in range(30):
         records = [str(each[0]) for each in node.query("alias.service.consul").answer]
         assert records == ["front.query.consul.", "10.0.0.1"]
-    assert '"broken" does not exist' in extended_error(node, "v1.alias.service.consul")
+    assert f'"broken" {GONE}' in extended_error(node, "v1.alias.service.consul")
 
 
 def test_an_expired_token_of_a_query_without_a_name(server, tmp_path):
@@ -214,10 +306,12 @@ def test_failover(server):
     for each in (node, agent):
         assert_works(each, "global")
         assert_works(each, "remote")
-        assert_fails(each, "local", MISSING, reason("local", "does not exist in dc1"))
+        assert_fails(each, "local", MISSING, reason("local", f"{GONE} in dc1"))
     wait_problem(node, "query_token", Subject="local")
     cause = wait_problem(node, "query_token", Subject="remote")["Cause"]
     assert cause.startswith("A query returns only instances of other datacenters")
+    for name in ("global", "remote"):
+        assert "The query has a failover" in dig(node, f"{name}.query.consul")[2]
     dns_token = create_token(primary, "dns")["SecretID"]
     wait_known(node, dns_token)
     set_dns_token(node, dns_token)
@@ -229,6 +323,6 @@ def test_failover(server):
     primary.delete(f"/v1/acl/token/{tokens['global']['AccessorID']}")
     primary.put("/v1/acl/policy/" + tokens["remote"]["Policies"][0]["ID"], {"Name": "remote"})
     for each in (node, agent):
-        assert_fails(each, "global", MISSING, reason("global", "does not exist in dc2"))
+        assert_fails(each, "global", MISSING, reason("global", f"{GONE} in dc2"))
         until("the denial", lambda each=each: execute(each, "remote").status == 403)
         assert '"remote" lacks service:read' in extended_error(each, "remote.query.consul")
