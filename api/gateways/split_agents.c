@@ -45,22 +45,31 @@ static void split_agents_add_name(void *arg, const struct reg_member *agent)
     }
 }
 
+bool split_agents_describe(struct buf *out, struct reg_reader *reader, const struct acl *caller)
+{
+    struct buf list = BUF_INIT;
+    struct agent_names names = {.caller = caller, .text = &list};
+    const unsigned count =
+        split_agents_each_outdated(reader, NAMED_AGENTS_MAX, split_agents_add_name, &names);
+    if (names.count > 0) {
+        buf_add_str(&list, names.count < count ? " and others)" : ")");
+    }
+    if (count > 0) {
+        buf_printf(out,
+                   "Lookups at %u client agent%s%.*s ignore splits and return all instances, "
+                   "because splits need Rollcall 0.4.0 or later. Upgrade the agent%s",
+                   count, count == 1 ? "" : "s", SLICE_ARGS(buf_slice(&list)),
+                   count == 1 ? "" : "s");
+    }
+    buf_fini(&list);
+    return count > 0;
+}
+
 const char *split_agents_refusal(struct api_req *r)
 {
-    struct agent_names names = {.caller = r->acl, .text = api_buf(r)};
+    struct buf *text = api_buf(r);
     reg_read_begin(r->reader);
-    const unsigned count =
-        split_agents_each_outdated(r->reader, NAMED_AGENTS_MAX, split_agents_add_name, &names);
+    const bool has_outdated = split_agents_describe(text, r->reader, r->acl);
     reg_read_end(r->reader);
-    if (count == 0) {
-        return NULL;
-    }
-    if (names.count > 0) {
-        buf_add_str(names.text, names.count < count ? " and others)" : ")");
-    }
-    return handler_printf(r,
-                          "Lookups at %u client agent%s%.*s would ignore the split, because that "
-                          "needs Rollcall 0.4.0 or later. Upgrade the agent%s first",
-                          count, count == 1 ? "" : "s", SLICE_ARGS(buf_slice(names.text)),
-                          count == 1 ? "" : "s");
+    return has_outdated ? handler_printf(r, "%.*s first", SLICE_ARGS(buf_slice(text))) : NULL;
 }

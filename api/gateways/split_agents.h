@@ -15,6 +15,10 @@ unsigned split_agents_each_outdated(struct reg_reader *reader,
                                     void (*visit)(void *arg, const struct reg_member *agent),
                                     void *arg);
 
+/* If there are such agents, appends a warning without a final period, and returns true. It names
+ * only agents that @caller may read. Call it inside a read transaction. */
+bool split_agents_describe(struct buf *out, struct reg_reader *reader, const struct acl *caller);
+
 /* Returns why a split must not start to apply to lookups, or NULL. The text names only agents that
  * the caller may read, and the request owns it. Call it outside a read transaction. */
 const char *split_agents_refusal(struct api_req *r);

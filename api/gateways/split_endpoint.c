@@ -1,6 +1,7 @@
 /* Reads of /v1/routes/split/SERVICE and /v1/routes/splits. split_write.c has the writes. */
 #include "api/endpoints/common.h"
 #include "api/gateways/handlers.h"
+#include "api/gateways/split_agents.h"
 #include "api/gateways/split_state.h"
 #include "base/text/json_emit.h"
 #include "registry/dns_settings.h"
@@ -13,6 +14,29 @@ enum { DIFFERING_ROUTES_MAX = 10 }; /* that have a warning of their own */
 static double split_percent(double share)
 {
     return (double)(unsigned)(share * 1000 + 0.5) / 10;
+}
+
+/* The state of a response with one or more splits. */
+struct split_listing {
+    struct api_req *r;
+    struct json *j;
+    const char *agents_warning; /* NULL until a split for lookups needs it; "" if there is none */
+};
+
+/* Warns about client agents that ignore the split. A response reads the nodes only once. */
+static void split_put_agents_warning(struct split_listing *listing)
+{
+    struct api_req *r = listing->r;
+    if (listing->agents_warning == NULL) {
+        struct buf text = BUF_INIT;
+        listing->agents_warning = split_agents_describe(&text, r->reader, r->acl)
+                                      ? handler_printf(r, "%.*s", SLICE_ARGS(buf_slice(&text)))
+                                      : "";
+        buf_fini(&text);
+    }
+    if (listing->agents_warning[0] != '\0') {
+        json_emit(listing->j, "?", J(listing->agents_warning));
+    }
 }
 
 /* A split with its effect on the service as a whole, while its warnings are written. */
@@ -145,7 +169,7 @@ static void split_put_capacity_warning(const struct split_view *view)
 }
 
 /* Writes the members Outage and Warnings. */
-static void split_put_warnings(struct split_view *view)
+static void split_put_warnings(struct split_listing *listing, struct split_view *view)
 {
     struct api_req *r = view->r;
     struct json *j = view->j;
@@ -187,6 +211,7 @@ static void split_put_warnings(struct split_view *view)
         json_emit(j, "?", J(&text));
     }
     if (split->for_lookups) {
+        split_put_agents_warning(listing);
         split_put_lookups_warnings(view);
     } else if (!view->has_route) {
         json_emit(j,
@@ -217,11 +242,12 @@ static bool split_concerns_gateways(struct reg_reader *reader, struct slice serv
     return found;
 }
 
-static void split_put(struct api_req *r,
-                      struct json *j,
+static void split_put(struct split_listing *listing,
                       struct slice service,
                       const struct reg_kv *entry)
 {
+    struct api_req *r = listing->r;
+    struct json *j = listing->j;
     struct split_view view = {.r = r, .j = j, .service = service};
     const struct route_split *split = &view.split;
     const struct split_state *state = &view.state;
@@ -244,7 +270,7 @@ static void split_put(struct api_req *r,
     }
     json_emit(j, "],Other:{Instances:?,Share:?},Lookups:?", J(state->counts[split->n_groups]),
               J(split_percent(state->shares[split->n_groups])), J_BOOL(split->for_lookups));
-    split_put_warnings(&view);
+    split_put_warnings(listing, &view);
     json_obj_end(j);
 }
 
@@ -273,6 +299,11 @@ void routes_split_find(struct api_req *r, struct api_resource *res)
     split_copy_ttls(r);
     handler_depend(r, res, REG_W_ROUTE_USE, slice_of(NULL, 0));
     handler_depend(r, res, REG_W_SERVICE, r->tail);
+    struct route_split split;
+    if (route_split_find_for_lookups(r->reader, r->tail, &split)) {
+        /* The serfHealth checks have the states and the versions of the client agents. */
+        handler_depend(r, res, REG_W_CHECKS, slice_of(NULL, 0));
+    }
     if (!route_split_entry(r->reader, r->tail, &entry)) {
         res->status = 404;
         res->error = "The service has no split";
@@ -285,7 +316,7 @@ void routes_split_render(struct api_req *r, struct buf *out)
     struct reg_kv entry;
     struct slice service;
     if (route_split_entry(r->reader, r->tail, &entry) && route_split_is_key(entry.key, &service)) {
-        split_put(r, &j, service, &entry);
+        split_put(&(struct split_listing){.r = r, .j = &j}, service, &entry);
     }
 }
 
@@ -298,16 +329,11 @@ void routes_splits_find(struct api_req *r, struct api_resource *res)
     handler_depend(r, res, REG_W_NODES, slice_of(NULL, 0));
 }
 
-struct split_listing {
-    struct api_req *r;
-    struct json *j;
-};
-
 static void split_list_one(void *arg, struct slice service, const struct reg_kv *entry)
 {
-    const struct split_listing *listing = arg;
+    struct split_listing *listing = arg;
     if (acl_may(listing->r->acl, ACL_SERVICE, service, ACL_READ)) {
-        split_put(listing->r, listing->j, service, entry);
+        split_put(listing, service, entry);
     } else {
         reg_read_hide(listing->r->reader);
     }
@@ -317,7 +343,7 @@ void routes_splits_render(struct api_req *r, struct buf *out)
 {
     struct json j = json_to(out);
     json_arr(&j);
-    route_splits_each(r->reader, split_list_one, &(struct split_listing){r, &j});
+    route_splits_each(r->reader, split_list_one, &(struct split_listing){.r = r, .j = &j});
     json_arr_end(&j);
 }
 
@@ -334,5 +360,5 @@ static void split_list_error(void *arg, struct slice service, const struct reg_k
 
 void routes_put_split_errors(struct api_req *r, struct json *j)
 {
-    route_splits_each(r->reader, split_list_error, &(struct split_listing){r, j});
+    route_splits_each(r->reader, split_list_error, &(struct split_listing){.r = r, .j = j});
 }

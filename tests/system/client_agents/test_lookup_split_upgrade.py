@@ -6,6 +6,7 @@ from tests.support.harness import until
 from tests.support.releases import switch
 from tests.system.client_agents.lookup_splits import (
     ADDRESSES,
+    KEY,
     LOOKUP,
     SPLIT,
     document,
@@ -85,7 +86,7 @@ def test_an_old_agent_blocks_the_option_at_every_server(
         'node_prefix "host-" { policy = "read" }'
     )
     response = leader.request("PUT", SPLIT, document(95, 5), token=hidden)
-    assert response.status == 409 and "1 client agent would" in response.text
+    assert response.status == 409 and "1 client agent ignore" in response.text
 
     split = ("routes", "split")
     leader.output(*split, "Web", "v1=95", "v2=5")
@@ -98,6 +99,29 @@ def test_an_old_agent_blocks_the_option_at_every_server(
     switch(old, binary)
     wait_listed(leader, old)
     until("the option", lambda: leader.request("PUT", SPLIT, document(95, 5)).status == 200)
+
+
+def test_each_command_warns_of_an_old_agent(server, client_agent, binary, previous_binary):
+    leader = server()
+    register_all(leader)
+    assert leader.put(SPLIT, document(95, 5))
+    assert leader.get(SPLIT)["Warnings"] == leader.get("/v1/routes/splits")[0]["Warnings"]
+    index = leader.request("GET", SPLIT).headers["X-Consul-Index"]
+    old = client_agent(leader, name="old", binary=previous_binary)
+    wait_listed(leader, old)
+
+    warning = "Lookups at 1 client agent (old) ignore splits"
+    assert warning in leader.request("GET", f"{SPLIT}?index={index}&wait=5m").text
+    for args in ([], ["Web"], ["-wait=30s", "Web", "v1=100", "v2=0"], ["-undo", "Web"]):
+        shown = leader.output("routes", "split", *args)
+        assert warning in shown and "lookups follow" not in shown
+    assert warning in leader.output("kv", "undo", KEY)
+    assert warning in leader.output(
+        "routes", "split", "-complete", "-wait=1ms", "Web", "v1", status=1
+    )
+
+    switch(old, binary)
+    until("no warning", lambda: warning not in leader.request("GET", SPLIT).text)
 
 
 def test_an_old_agent_that_connects_later_is_reported(
