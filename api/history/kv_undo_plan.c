@@ -3,6 +3,7 @@
 
 #include <sys/param.h>
 
+#include "api/gateways/split_agents.h"
 #include "api/gateways/split_state.h"
 #include "base/text/json_emit.h"
 #include "registry/catalog/service_names.h"
@@ -110,28 +111,23 @@ static void read_split(const struct comparison *c,
     }
 }
 
-/* Blocks a rollback to other percentages that would also stop applying the split to lookups. They
- * would then return a canary more often than before. Returns true if it has blocked @key. */
+/* Blocks a change or a deletion after which the split no longer applies to lookups, because they
+ * would return the instances without a share again. Returns true if it has blocked @key. */
 static bool block_lost_lookups(struct kv_undo *undo,
                                struct slice key,
                                const struct route_split *before,
                                const struct route_split *after)
 {
-    if (!before->for_lookups || after->for_lookups || after->n_groups == 0) {
-        return false;
-    }
-    struct route_split with_option = *after;
-    with_option.for_lookups = true;
-    if (route_split_is_same(before, &with_option)) {
+    if (!before->for_lookups || after->for_lookups) {
         return false;
     }
     if (undo->skip_blocked) {
         list_key(&undo->skipped, key, "Reason", "split_lookups");
     } else {
         stepped_write_refuse(&undo->write, 409,
-                             "The earlier split in %.*s does not apply to lookups, so they would "
-                             "return all instances again. Roll back with `rollcall routes split`, "
-                             "or use -force or -skip-blocked (API: ?force, ?skip-blocked)",
+                             "The earlier state of %.*s does not apply to lookups, so they would "
+                             "return all instances again. Change the split with `rollcall routes "
+                             "split`, or use -force or -skip-blocked (API: ?force, ?skip-blocked)",
                              (int)MIN(key.len, KEY_SHOWN_MAX), key.p);
     }
     return true;
@@ -143,6 +139,40 @@ static void put_split(struct json *j, const char *field, const struct route_spli
     route_split_describe_stored(&text, split);
     json_key(j, field);
     json_emit(j, "?", J(&text));
+    buf_fini(&text);
+}
+
+/* Returns the number of passing instances of @service that lookups omit under @split. */
+static unsigned count_omitted(struct reg_reader *reader,
+                              const struct route_split *split,
+                              struct slice service)
+{
+    const struct split_state state = split_state_of_lookups(reader, split, service);
+    unsigned count = 0;
+    for (unsigned i = 0; i <= split->n_groups; i++) {
+        count += state.shares[i] > 0 ? 0 : state.counts[i];
+    }
+    return count;
+}
+
+/* Writes the warning about the split in @key. @before or @after applies to lookups. */
+static void put_split_warning(const struct comparison *c,
+                              struct slice key,
+                              const struct route_split *before,
+                              const struct route_split *after)
+{
+    struct buf text = BUF_INIT;
+    struct slice service;
+    if (after->for_lookups) {
+        (void)split_agents_describe(&text, c->now, c->undo->listing.acl); /* else it stays empty */
+    } else if (route_split_is_key(key, &service)) {
+        const unsigned count = count_omitted(c->now, before, service);
+        if (count > 0) {
+            buf_printf(&text, "Lookups then also return %u passing %s without a share", count,
+                       count == 1 ? "instance" : "instances");
+        }
+    }
+    json_put_optional_str(&c->undo->keys, "Warning", buf_slice(&text));
     buf_fini(&text);
 }
 
@@ -175,8 +205,8 @@ static void plan_key(const struct comparison *c,
     struct route_split after;
     read_split(c, current, &before);
     read_split(c, target, &after);
-    if (target != NULL && !undo->force &&
-        (block_unmet_split(c, target) || block_lost_lookups(undo, key, &before, &after))) {
+    if (!undo->force && ((target != NULL && block_unmet_split(c, target)) ||
+                         block_lost_lookups(undo, key, &before, &after))) {
         return;
     }
     if (current != NULL && current->modify_index > undo->cas) {
@@ -198,6 +228,7 @@ static void plan_key(const struct comparison *c,
     if (before.for_lookups || after.for_lookups) {
         put_split(&undo->keys, "SplitBefore", &before);
         put_split(&undo->keys, "SplitAfter", &after);
+        put_split_warning(c, key, &before, &after);
     }
     json_obj_end(&undo->keys);
 }

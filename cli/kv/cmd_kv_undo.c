@@ -81,6 +81,9 @@ static void add_key_changes(struct buf *out, const json_t *response, size_t max)
             escape_line(out, "  from %s to %s", before[0] != '\0' ? before : "no split",
                         after[0] != '\0' ? after : "no split");
         }
+        if (object_str(key, "Warning")[0] != '\0') {
+            escape_line(out, "  Warning: %s.", object_str(key, "Warning"));
+        }
     }
     if (json_array_size(keys) > max) {
         buf_printf(out, "... and %zu more; -dry-run lists all\n", json_array_size(keys) - max);

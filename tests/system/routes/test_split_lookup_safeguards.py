@@ -15,6 +15,7 @@ from tests.system.status.problems import wait_healthy, wait_problem
 
 EMPTY = "Lookups are affected: DNS and health queries return no instance"
 NOTE = "Cached DNS responses (until their TTL expires) and open connections"
+RETURNED = "Warning: Lookups then also return 1 passing instance without a share"
 
 
 def add(node, tag, number, status="passing", **fields):
@@ -93,10 +94,18 @@ def test_no_write_drops_the_option_unnoticed(server):
     split(node, "-lookups", SERVICE)
     assert node.put(f"/v1/kv/{KEY}", rollback | {"Lookups": False}) is True
     split(node, "-lookups", SERVICE)
-    node.output("kv", "undo", KEY)
+    assert "does not apply to lookups" in node.output("kv", "undo", KEY, status=1)
+    assert stored(node) == ([100, 0], True)
+    for flags in (["-force", "-dry-run"], ["-force"]):
+        assert RETURNED in node.output("kv", "undo", *flags, KEY)
+    assert stored(node) == ([100, 0], False)
     for flag in ("-lookups=false", "-delete"):
         split(node, "-lookups", SERVICE)
         assert "lookups now also return 1 passing instance" in split(node, flag, SERVICE)
+
+    split(node, "-lookups", SERVICE, "blue=100", "green=0")  # its undo deletes the key
+    assert "does not apply to lookups" in node.output("kv", "undo", KEY, status=1)
+    assert RETURNED in node.output("kv", "undo", "-force", KEY)
 
 
 def test_commands_warn_of_instances_that_lookups_omit(server):
