@@ -93,6 +93,12 @@ void view_cluster(struct reg_cluster *self, struct reg_cluster_view *out)
     pthread_mutex_lock(&repl->lock);
     *out = repl->view;
     pthread_mutex_unlock(&repl->lock);
+    /* The view can be one beat old, but this index must cover a write that has just returned. */
+    for (unsigned i = 0; i < out->n; i++) {
+        if (out->servers[i].self) {
+            out->servers[i].applied_index = fsm_committed(&repl->machine.fsm);
+        }
+    }
 }
 
 static void view_copy_text(char *to, size_t size, const char *from)
@@ -240,6 +246,7 @@ static void view_fill_server(struct repl *repl,
         }
         server->unavailable = peer->has_status && peer->status.unavailable;
         server->has_leader = peer->has_status && peer->status.leader != 0;
+        server->applied_index = peer->has_status ? peer->status.applied_index : 0;
         server->finalize_wait_s = peer->status.finalize_wait_s;
         server->indirect = peer->indirect;
         server->refuses = peer->refuses;

@@ -53,6 +53,7 @@ struct reg_server {
     uint64_t last_contact_ms; /* since it was heard; 0 for ourselves */
     uint64_t last_index;
     uint64_t last_term;
+    uint64_t applied_index; /* the last log entry in its store, as it last reported; 0: unknown */
     bool unavailable; /* it refuses heartbeats: it has lost the leader or cannot store the log */
     bool has_leader;  /* it last reported that it knows a leader */
     bool indirect;    /* this server cannot reach it, but the leader can */

@@ -2,7 +2,9 @@
  *
  * The response uses only local state, so it is immediate during an outage. The web console polls it
  * to label stale data. Like the other status endpoints it needs no token, but a server's name
- * requires operator:read, or node:read for that name. */
+ * requires operator:read, or node:read for that name.
+ *
+ * ?replication first waits for the leader, and adds the log index that each server has applied. */
 #include <stdio.h>
 
 #include "api/endpoints/common.h"
@@ -67,9 +69,14 @@ static struct slice visible_server_name(struct reg_reader *reader, const struct 
     return name;
 }
 
+static bool may_read_name(const struct api_req *r, struct slice name)
+{
+    return acl_may(r->acl, ACL_OPERATOR, SLICE_LIT(""), ACL_READ) ||
+           acl_may(r->acl, ACL_NODE, name, ACL_READ);
+}
+
 static void put_servers(struct api_req *r, struct json *j, const struct reg_cluster_view *view)
 {
-    const bool is_operator = acl_may(r->acl, ACL_OPERATOR, SLICE_LIT(""), ACL_READ);
     reg_read_begin(r->reader);
     const struct acl *filter = reg_read_as(r->reader, NULL); /* each name is checked below */
     json_emit(j, "Servers:[");
@@ -79,7 +86,7 @@ static void put_servers(struct api_req *r, struct json *j, const struct reg_clus
             continue;
         }
         const struct slice name = visible_server_name(r->reader, server);
-        const bool visible = is_operator || acl_may(r->acl, ACL_NODE, name, ACL_READ);
+        const bool visible = may_read_name(r, name);
         json_emit(j, "{Name:?,Address:?", J(visible ? name : SLICE_LIT("")), J(server->address));
         json_put_optional_str(j, "Release", slice_str(visible ? server->release : ""));
         json_put_optional_str(j, "Revision",
@@ -90,6 +97,37 @@ static void put_servers(struct api_req *r, struct json *j, const struct reg_clus
     json_arr_end(j);
     (void)reg_read_as(r->reader, filter); /* returns the NULL from above */
     reg_read_end(r->reader);
+}
+
+/* A silent server is "unreachable", because a lost host and a partition look the same. */
+static const char *replication_state(const struct reg_server *server)
+{
+    const bool is_reached = is_reachable(server);
+    if (!is_reached && (server->refuses || server->stopping || server->status == REG_SERVER_LEFT)) {
+        return "stopped";
+    }
+    if (!server->configured && !server->self) {
+        return "removed";
+    }
+    return is_reached ? "running" : "unreachable";
+}
+
+static void put_replication(struct api_req *r, struct json *j, const struct reg_cluster_view *view)
+{
+    const struct reg_server *self = handler_self(view);
+    const uint64_t own_index = self != NULL ? self->applied_index : 0;
+    json_emit(j, "Replication:{AppliedIndex:?,Servers:[", J(own_index));
+    for (unsigned i = 0; i < view->n; i++) {
+        const struct reg_server *server = &view->servers[i];
+        if (reg_server_is_expected(view, server)) {
+            const struct slice name =
+                slice_str(server->name[0] != '\0' ? server->name : server->stored_name);
+            json_emit(j, "{Name:?,Address:?,State:?,AppliedIndex:?}",
+                      J(may_read_name(r, name) ? name : SLICE_LIT("")), J(server->address),
+                      J(replication_state(server)), J(server->applied_index));
+        }
+    }
+    json_emit(j, "]}");
 }
 
 static void put_migration(struct api_req *r, struct json *j)
@@ -103,7 +141,7 @@ static void put_migration(struct api_req *r, struct json *j)
     }
 }
 
-void status_cluster(struct api_req *r)
+static void reply_cluster(struct api_req *r)
 {
     static const char *const contact_names[] = {
         [REG_CONTACT_OK] = "ok", [REG_CONTACT_WAITING] = "waiting", [REG_CONTACT_LOST] = "lost"};
@@ -132,6 +170,18 @@ void status_cluster(struct api_req *r)
     json_put_optional_bool(&j, "UpgradePending",
                            feature_upgrade_is_pending(reg_feature_version(r->server->store)));
     put_servers(r, &j, view);
+    if (api_flag(r, "replication")) {
+        put_replication(r, &j, view);
+    }
     json_obj_end(&j);
     api_reply_json(r, buf_slice(j.b));
+}
+
+void status_cluster(struct api_req *r)
+{
+    if (api_flag(r, "replication")) {
+        api_await_fresh(r, true, reply_cluster);
+    } else {
+        reply_cluster(r);
+    }
 }

@@ -1,11 +1,14 @@
 /* rollcall routes split: shows, changes, reverts and completes the traffic split of a service. */
 #include <string.h>
+#include <sys/param.h>
 
+#include "base/clock.h"
 #include "cli/show.h"
 #include "cli/split/split_complete.h"
 #include "cli/split/split_gateways.h"
 #include "cli/split/split_output.h"
 #include "cli/split/split_request.h"
+#include "cli/split/split_servers.h"
 #include "cli/wait.h"
 #include "registry/routes/route_split.h"
 
@@ -37,12 +40,16 @@ static const struct flag split_flags[] = {
      "changes keep this option until you give -lookups=false."},
     {"note", FLAG_STRING, offsetof(struct split_values, write.note), "text",
      "Reason for the change, shown by -history."},
+    {"skip-unreachable", FLAG_BOOL, offsetof(struct split_values, write.skips_unreachable), NULL,
+     "With -wait or -complete, warn about an unreachable server instead of waiting for it. Use it "
+     "if that server is down. A server that is only partitioned keeps the previous split."},
     {"undo", FLAG_BOOL, offsetof(struct split_values, undo), NULL,
      "Return to the percentages from before the latest change. A second -undo reverses the first."},
     {"wait", FLAG_STRING, offsetof(struct split_values, wait), "duration",
-     "Wait until all gateways have reported the split, and fail after this time. It does not wait "
-     "for client agents or DNS caches. With -complete, "
-     "it limits the whole command, and the default is " SPLIT_COMPLETE_WAIT "."},
+     "Wait until all gateways have reported the split, and fail after this time. A split for "
+     "lookups also waits for all servers that are not stopped, but not for client agents or DNS "
+     "caches. With -complete, it limits the whole command, and the default is " SPLIT_COMPLETE_WAIT
+     "."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -53,15 +60,32 @@ static const char *split_key(struct cli_call *call)
     return cli_string(key);
 }
 
+/* Waits for the gateways in the rest of -wait, which has begun at @start_ns. Returns false after it
+ * has printed an error. */
+static bool split_confirm_gateways(struct cli_call *call, const json_t *split, uint64_t start_ns)
+{
+    const struct split_values *v = call->values;
+    const int64_t rest_ns = v->wait_ns - (int64_t)(clock_mono_ns() - start_ns);
+    uint64_t index = (uint64_t)object_int(split, "ModifyIndex");
+    return (split != NULL || split_gateways_read_index(call, &index)) &&
+           split_gateways_wait(call, index, MAX(rest_ns, 0)) == 0;
+}
+
 /* Implements -wait for @split, which is NULL after a deletion. */
 static int split_confirm(struct cli_call *call, const json_t *split)
 {
     const struct split_values *v = call->values;
     const json_t *for_lookups = v->ended != NULL ? v->ended : split;
     const bool has_gateways = !split_is_only_for_lookups(for_lookups);
-    uint64_t index = (uint64_t)object_int(split, "ModifyIndex");
-    if (has_gateways && ((split == NULL && !split_gateways_read_index(call, &index)) ||
-                         split_gateways_wait(call, index, v->wait_ns) != 0)) {
+    const bool has_lookups = object_bool(for_lookups, "Lookups");
+    const uint64_t start_ns = clock_mono_ns();
+    const enum split_servers_result servers =
+        has_lookups
+            ? split_servers_wait(call, cli_wait_begin(call, v->wait_ns), v->write.skips_unreachable)
+            : SPLIT_SERVERS_ALL;
+    /* A late server must not hide a late gateway. */
+    if ((has_gateways && !split_confirm_gateways(call, split, start_ns)) ||
+        servers == SPLIT_SERVERS_FAILED) {
         return 1;
     }
     const struct cli_request *q = split_read(call, split_summary(call, cli_encode(call, split, 0)));
@@ -71,12 +95,16 @@ static int split_confirm(struct cli_call *call, const json_t *split)
     if (object_bool(q->json, "Lookups") != object_bool(split, "Lookups")) {
         return cli_error("Error: another client has meanwhile changed -lookups.");
     }
-    const int status = cli_format_is_json(v->format)
-                           ? 0
-                           : cli_println(has_gateways ? "All gateways have applied it."
-                                                      : "The service has no route, so no gateway "
-                                                        "needs to apply it.");
-    if (object_bool(for_lookups, "Lookups")) {
+    if (has_lookups && !cli_format_is_json(v->format)) {
+        buf_printf(&call->out, "%s\n", split_servers_summary(servers));
+    }
+    if (!cli_format_is_json(v->format)) {
+        buf_add_str(&call->out,
+                    has_gateways ? "All gateways have applied it.\n"
+                                 : "The service has no route, so no gateway needs to apply it.\n");
+    }
+    const int status = cli_flush(call);
+    if (has_lookups) {
         (void)cli_error(SPLIT_LOOKUPS_NOTE);
     }
     return status;
@@ -305,6 +333,9 @@ static int split_check_usage(struct cli_call *call)
     }
     if (v->completes && (call->client.stale || call->client.at != NULL)) {
         return cli_usage_error(call, "-complete needs the current state, so omit -stale and -at");
+    }
+    if (v->write.skips_unreachable && v->wait == NULL && !v->completes) {
+        return cli_usage_error(call, "-skip-unreachable needs -wait or -complete");
     }
     if (v->lookups != NULL && (v->deletes || v->history)) {
         return cli_usage_error(call, "-lookups cannot be combined with -delete or -history");

@@ -1,6 +1,7 @@
-/* The command stores the final split, and then repeats one step: it reads the split and the
- * instances, and blocks on the gateways' reports or, once they have confirmed, on the split. The
- * index of the split's response also covers the instances of its service. */
+/* The command stores the final split, and waits for the servers if it applies to lookups. It then
+ * repeats one step: it reads the split and the instances, and blocks on the gateways' reports or,
+ * once they have confirmed, on the split. The index of the split's response also covers the
+ * instances of its service. */
 #include "cli/split/split_complete.h"
 
 #include <string.h>
@@ -9,6 +10,7 @@
 #include "cli/instance.h"
 #include "cli/interrupt.h"
 #include "cli/split/split_gateways.h"
+#include "cli/split/split_servers.h"
 #include "cli/split_notice.h"
 #include "cli/wait.h"
 
@@ -20,6 +22,7 @@ struct completion {
     struct route_split split; /* gives @tag 100% */
     unsigned group;           /* of @tag */
     uint64_t index;           /* of the stored split */
+    bool has_lookups;         /* the split applies to lookups */
     bool is_confirmed;        /* the wait for the gateways is over */
     size_t n_shown;           /* other instances in the last line of progress */
     const char *repeat_hint;
@@ -118,10 +121,20 @@ static enum completion_step completion_begin(struct completion *c, struct split_
         escape_add(text, slice_str(array_str(warnings, i)), ESCAPE_FIELD);
         (void)cli_error("Warning: %s.", cli_string(text));
     }
-    if (object_bool(current->json, "Lookups")) {
-        (void)cli_error(SPLIT_LOOKUPS_NOTE);
-    }
+    c->has_lookups = object_bool(current->json, "Lookups");
     c->is_confirmed = split_is_only_for_lookups(current->json);
+    return STEP_WAITING;
+}
+
+static enum completion_step completion_await_servers(struct completion *c, bool skips_unreachable)
+{
+    const enum split_servers_result result =
+        split_servers_wait(c->call, cli_wait_beside(&c->stored), skips_unreachable);
+    if (result == SPLIT_SERVERS_FAILED) {
+        (void)cli_error("Do not stop the other instances yet. %s", c->repeat_hint);
+        return STEP_FAILED;
+    }
+    (void)cli_error("%s\n" SPLIT_LOOKUPS_NOTE, split_servers_summary(result));
     return STEP_WAITING;
 }
 
@@ -232,6 +245,9 @@ int split_complete(struct cli_call *call, const struct split_write *write, int64
         c.tag, call->program, c.service, c.tag);
     enum completion_step step = completion_begin(&c, *write);
     cli_interrupt(NULL, cli_sprintf(call, "\nInterrupted. %s\n", c.repeat_hint));
+    if (step == STEP_WAITING && c.has_lookups) {
+        step = completion_await_servers(&c, write->skips_unreachable);
+    }
     const size_t mark = cli_mark(call);
     while (step == STEP_WAITING) {
         step = completion_advance(&c, write->note);

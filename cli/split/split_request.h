@@ -6,14 +6,15 @@
 #include "registry/routes/route_split.h"
 
 /* What a command that waits cannot know about a split that applies to lookups. */
-#define SPLIT_LOOKUPS_NOTE                                                                      \
-    "New lookups follow the change, but client agents do not confirm it. Cached DNS responses " \
-    "(until their TTL expires) and open connections can still reach the previous instances."
+#define SPLIT_LOOKUPS_NOTE                                                                   \
+    "Client agents do not confirm a change. Cached DNS responses (until their TTL expires) " \
+    "and open connections can still reach the previous instances."
 
 /* The options of a write. The strings can be NULL. */
 struct split_write {
     const char *cas, *note;
     bool force;
+    bool skips_unreachable;    /* for split_servers_wait() */
     enum split_option lookups; /* SPLIT_OPTION_ABSENT keeps the stored value */
 };
 
