@@ -193,6 +193,17 @@ int gateway_routes_select(struct gateway_routes *r, struct errmsg *e)
     return rc;
 }
 
+bool gateway_routes_are_outdated(const struct gateway_routes *r)
+{
+    struct errmsg ignored; /* the next selection reports the error */
+    const size_t mark = cli_mark(r->call);
+    struct cli_request *q = routes_request(r, r->latest_index);
+    const bool is_outdated =
+        cli_perform(q, &ignored) == 0 && (uint64_t)object_int(q->json, "Index") != r->latest_index;
+    cli_release(r->call, mark);
+    return is_outdated;
+}
+
 bool gateway_routes_are_withheld(const struct gateway_routes *r)
 {
     return json_object_size(r->selection.withheld) > 0;

@@ -39,6 +39,8 @@ void gateway_routes_fini(struct gateway_routes *r);
 void gateway_routes_invalidate(struct gateway_routes *r);
 /* Reads the latest routes, and sets `hold` and `selection`. */
 int gateway_routes_select(struct gateway_routes *r, struct errmsg *e);
+/* Returns true if the server reports a change of the routes since the last selection. */
+bool gateway_routes_are_outdated(const struct gateway_routes *r);
 /* Returns true if a service keeps its previous routes. */
 bool gateway_routes_are_withheld(const struct gateway_routes *r);
 /* Adds the withheld routes to @q, a POST /v1/routes/render/. Returns 0 or E_NOMEM. */

@@ -329,8 +329,13 @@ int route_feed_next(struct route_feed *feed,
     *out = (struct route_update){.step = FEED_SELECT};
     int rc = feed->needs_previous ? 0 : feed_read_latest(feed, query, wait_ms, out, e);
     feed->needs_previous = false;
-    if (rc == 0 && gateway_routes_are_withheld(&feed->routes)) {
+    for (int i = 0; rc == 0 && gateway_routes_are_withheld(&feed->routes); i++) {
         rc = feed_render_previous(feed, query, out, e);
+        /* The server has added the other services' current routes, which may need withholding. */
+        if (rc != 0 || i == REREADS_MAX || !gateway_routes_are_outdated(&feed->routes)) {
+            break;
+        }
+        rc = feed_read_latest(feed, query, 0, out, e);
     }
     if (rc != 0) {
         if (rc != E_CANCELED) {

@@ -261,3 +261,19 @@ def test_release_does_not_cover_the_next_change(node, start, tmp_path):
     gate.unlink()
     gateway.wait_text("7003")
     assert "/second" in gateway.text() and "/third" not in gateway.text()
+
+
+def test_change_during_a_check_does_not_bypass_the_selection(node, start, tmp_path):
+    """The server renders the previous routes together with the other services' newest ones."""
+    rejecting, go, accepted = (tmp_path / name for name in ("rejecting", "go", "accepted"))
+    reject = f"touch {rejecting}; until [ -e {go} ]; do sleep 0.05; done; false"
+    check = f"-check=if grep -q bad {{}}; then {reject}; else cat {{}} >> {accepted}; fi"
+    publish(node, "/reports/*", "reports")
+    gateway = start("file", check)
+    publish(node, "/bad", "reports")
+    until("the check", rejecting.exists)
+    publish(node, "/reports/*", "unrelated", 7003)  # it would take the withheld route's requests
+    publish(node, "/third", "third", 7004)
+    go.touch()
+    gateway.wait_text("7004")
+    assert ":7003" not in accepted.read_text()
