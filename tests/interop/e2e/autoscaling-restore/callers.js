@@ -45,7 +45,8 @@ class Callers {
       const sent = Date.now();
       const asked = server.serving ? server.child : null;
       const answer = await way.ask(server.dns, this.name, type).catch(() => null);
-      if (answer && answer.rcode !== 'SERVFAIL') { // which sends a resolver to the next server
+      // Both failures send a resolver to the next server. A starting server returns REFUSED.
+      if (answer && !['SERVFAIL', 'REFUSED'].includes(answer.rcode)) {
         this.answers.set(what, (this.answers.get(what) || 0) + 1);
         this.retried += answer.hadToRetry ? 1 : 0;
         this.judge(what, answer, way.whole(answer), sent);

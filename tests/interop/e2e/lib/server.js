@@ -71,7 +71,8 @@ class Server {
       }
       const r = await request(this.http, 'GET', '/v1/status/leader', { seconds: 2 });
       return r.status === 200 && r.body.length > 2
-        && (await overUdp(this.dns, 'consul.service.consul', 'A')).rcode !== 'SERVFAIL';
+        && !['SERVFAIL', 'REFUSED'].includes(
+          (await overUdp(this.dns, 'consul.service.consul', 'A')).rcode);
     }, 30);
     if (end !== null) {
       throw new Error(`the server ended at start with ${end}: ${this.logTail()}`);
