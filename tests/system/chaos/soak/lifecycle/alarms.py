@@ -24,8 +24,9 @@ def scrape_jobs(site, identity):
     text = documented(ROOT / "docs/guides/monitoring.md", "yaml")[0]
     text = text.replace("/etc/prometheus/rollcall", str(identity.folder))
     [template] = load_yaml(text)[0]["scrape_configs"]
-    template["tls_config"]["cert_file"] = str(identity.certificate)
-    template["tls_config"]["key_file"] = str(identity.key)
+    if identity.certificate:
+        template["tls_config"]["cert_file"] = str(identity.certificate)
+        template["tls_config"]["key_file"] = str(identity.key)
     for dc in site.datacenters:
         targets = {"targets": [f"{server.host}:8501" for server in dc.servers]}
         job = copy.deepcopy(template) | {"job_name": dc.name, "static_configs": [targets]}

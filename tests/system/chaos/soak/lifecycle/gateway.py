@@ -21,7 +21,7 @@ class Gateway:
         self.identity = site.add_client("gateway", ServiceIdentities=[{"ServiceName": NAME}])
         self.base, routes = site.directory / "haproxy.cfg", site.directory / "routes.cfg"
         self.flags = [f"-listen={self.address}:{HTTP_PORT}", "-auth-by=members", f"-out={routes}"]
-        self.program, self.updater = site.programs["previous"], None
+        self.program, self.updater = site.first_program, None
 
         base, members = documented(GUIDE, "haproxy")[:2]
         stats = f"    stats socket ipv4@{self.address}:{STATS_PORT}\n    maxconn 1000\n"

@@ -58,7 +58,7 @@ class Kubernetes:
         }
         plane.call("POST", SLICES, endpoint_slice)
         self.pods = [self.create_pod() for _ in range(2)]
-        self.program, self.sync = site.programs["previous"], None
+        self.program, self.sync = site.first_program, None
         self.restart_sync()
 
     def create_pod(self):

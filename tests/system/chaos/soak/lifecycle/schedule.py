@@ -13,6 +13,7 @@ from tests.system.chaos.soak.lifecycle.truth import Cause
 from tests.system.chaos.soak.topology import log
 
 PARTS = frozenset({"servers", "hosts", "gateway", "orders", "pay", "shop", "hello"})
+VARIANTS = ("setup", "upgraded")  # of the site
 EVENTS = {}  # name -> Event
 
 
@@ -21,18 +22,19 @@ class Event(NamedTuple):
     kind: str
     parts: frozenset
     early: bool  # the previous release handles it, so it can happen before the finalization
+    variants: tuple = VARIANTS  # the sites in which it can occur
 
     @property
     def name(self):
         return self.function.__name__
 
 
-def event(kind, *parts, early=False):
+def event(kind, *parts, early=False, variants=VARIANTS):
     """Add a function to EVENTS. It gets an Occurrence, and must repair what it breaks."""
 
     def add(function):
-        assert set(parts) <= PARTS
-        EVENTS[function.__name__] = Event(function, kind, frozenset(parts), early)
+        assert set(parts) <= PARTS and set(variants) <= set(VARIANTS)
+        EVENTS[function.__name__] = Event(function, kind, frozenset(parts), early, variants)
         return function
 
     return add

@@ -10,12 +10,9 @@ from pathlib import Path
 import pytest
 
 from tests.support.harness import ROOT
-from tests.support.mounts import enter_mount_namespace
 from tests.support.programs import require
 from tests.system.chaos import settings
-from tests.system.chaos.soak.lifecycle.credentials import Authority
 from tests.system.chaos.soak.lifecycle.events.upgrades import FINALIZATION, ROLLBACK, UPGRADE
-from tests.system.chaos.soak.lifecycle.production import ProductionSite
 from tests.system.chaos.soak.lifecycle.schedule import EVENTS, PARTS, Schedule
 from tests.system.chaos.soak.lifecycle.world import World
 
@@ -40,13 +37,8 @@ def programs(binary, previous_binary, tmp_path):
 
 
 @pytest.fixture
-def world(run_directory, mounts, control_plane, network, programs):
-    if not enter_mount_namespace():
-        pytest.skip("cannot create a mount namespace")
-    authority = Authority(programs["current"], run_directory / "credentials")
-    site = ProductionSite(network, run_directory, mounts, programs, authority)
+def world(site, control_plane):
     plane = control_plane()
-    site.start()
     with contextlib.ExitStack() as cleanup:
         yield World(site, plane, cleanup)
 
@@ -55,17 +47,19 @@ def test_lookups_stay_true(world, seed):
     site, duration_s = world.site, settings.duration_s()
     print(f"\nseed {seed}, {duration_s:.0f} seconds", flush=True)
     deadline = time.monotonic() + duration_s
-    events = [EVENTS[name] for name in settings.selected_faults(EVENTS)]
+    names = settings.selected_faults([*EVENTS, "upgrade"])
+    possible = [event for event in EVENTS.values() if site.variant in event.variants]
+    events = [event for event in possible if event.name in names]
     early = [event for event in events if event.early]
     # The services are killed when the thread that has started them exits.
     with ThreadPoolExecutor(len(PARTS)) as pool:
         schedule = Schedule(world, pool, seed)
         try:
-            for step in (UPGRADE, ROLLBACK, UPGRADE, FINALIZATION):
+            for step in (UPGRADE, ROLLBACK, UPGRADE, FINALIZATION) if site.upgrades else ():
                 schedule.run([*schedule.shuffled(early)[:EARLY_EVENTS], step])
                 world.verify()
             schedule.run(schedule.shuffled(events))
-            while time.monotonic() < deadline:
+            while events and time.monotonic() < deadline:
                 world.verify()
                 world.kubernetes.renew_service_account_token()
                 schedule.run(schedule.shuffled(events), deadline)
@@ -78,5 +72,5 @@ def test_lookups_stay_true(world, seed):
             print(schedule.table())
     assert not site.problems, "\n".join(site.problems[:12])
     assert [name for name in ACTIVITIES if not site.counts[name]] == []
-    assert len(events) < len(EVENTS) or site.counts["events that overlap another"]
+    assert len(events) < len(possible) or site.counts["events that overlap another"]
     assert duration_s < HOUR_S or [e.name for e in events if schedule.count(e.name) < 2] == []

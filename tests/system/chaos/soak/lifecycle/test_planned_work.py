@@ -1,18 +1,14 @@
 """Planned work by the manual never makes `rollcall status` report a refusal or another fault."""
 
 import random
-import shutil
 import time
 
 import pytest
 
-from tests.support.mounts import enter_mount_namespace
 from tests.support.releases import FINALIZE
 from tests.system.chaos import settings
 from tests.system.chaos.partial_workload import wait_for
-from tests.system.chaos.soak.lifecycle.credentials import Authority
-from tests.system.chaos.soak.lifecycle.events.returns import empty
-from tests.system.chaos.soak.lifecycle.production import ProductionSite, new_key
+from tests.system.chaos.soak.lifecycle.production import new_key
 from tests.system.chaos.soak.lifecycle.steps import FILES_S, start_node
 from tests.system.chaos.soak.topology import attempt, log, succeed
 
@@ -22,21 +18,6 @@ pytestmark = [pytest.mark.long, pytest.mark.release]
 PROGRESS = {"server_stopping", "server_joining", "no_leader", "voter_unhealthy", "too_few_voters"}
 PROGRESS |= {"server_failed", "mixed_releases", "upgrade_pending"}
 REFUSALS = ("handshake", "diverged", "reject", "newer committed data")
-
-
-@pytest.fixture
-def site(run_directory, mounts, network, binary, previous_binary):
-    if not enter_mount_namespace():
-        pytest.skip("cannot create a mount namespace")
-    built = {"current": binary, "previous": previous_binary}
-    programs = {name: shutil.copy(path, run_directory / name) for name, path in built.items()}
-    authority = Authority(programs["current"], run_directory / "credentials")
-    site = ProductionSite(network, run_directory, mounts, programs, authority)
-    site.start()
-    for dc in site.datacenters:  # an agent's first registration can precede its token's replication
-        wait_for("no problems", lambda dc=dc: site.command(dc.servers, "status").returncode == 0)
-    yield site
-    site.stop()
 
 
 def read_status(site, node, reported):
@@ -73,6 +54,14 @@ def install(site, release):
             restart(site, node, release)
 
 
+def upgrade(site):
+    for release in ("current", "previous", "current"):
+        log(f"installing the {release} release")
+        install(site, release)
+    for dc in site.datacenters:
+        succeed(dc.servers, "POST", FINALIZE)
+
+
 def rolling_restart(site, dc, choose):
     for node in [*dc.servers, choose(dc.agents)]:
         restart(site, node)
@@ -89,52 +78,39 @@ def reload(site, dc, choose):
 
 def certificate_renewal(site, dc, choose):
     for node in dc.nodes:
-        site.authority.renew(site.authority.identities[node.name])
+        if site.variant == "upgraded":
+            site.authority.renew(site.authority.identities[node.name])
+        elif node in dc.servers:
+            site.machines[node].rollcall("tls", "cert", "renew", "-force")
 
 
 def ca_rotation(site, dc, choose):
-    authority, old = site.authority, site.authority.ca_text
-    authority.replace_ca()
-
-    def finish_step():
+    for _ in site.rotate_ca():
         for server in site.servers:
             server.tls = site.operator.context()
         time.sleep(FILES_S)  # as the manual says
-        for each in site.datacenters:
-            site.wait_safe_to_restart(each.servers[0])
-
-    authority.trust(old + authority.ca_text)
-    finish_step()
-    for identity in authority.identities.values():
-        authority.renew(identity)
-    finish_step()
-    authority.trust(authority.ca_text)
-    finish_step()
+        site.check_certificates()
 
 
 def key_rotation(site, dc, choose):
-    new = new_key()
-    for flag in (f"-install={new}", f"-use={new}", f"-remove={site.keys['encrypt']}"):
-        site.operate([choose(dc.servers)], "keyring", flag)
-    site.keys["encrypt"] = new
+    site.rotate_key(choose)
     for node in site.nodes:
-        node.config["encrypt"] = new
-        node.write_config()
+        site.configure_key(node, "encrypt", site.keys["encrypt"])
 
 
 def servers_key_rotation(site, dc, choose):
     old, new = site.keys["encrypt_servers"], new_key()
     for value in (f"{old},{new}", f"{new},{old}", new):
+        site.keys["encrypt_servers"] = value
         for node in site.servers:
-            node.config["encrypt_servers"] = site.keys["encrypt_servers"] = value
+            site.configure_key(node, "encrypt_servers", value)
             restart(site, node)
 
 
 def server_replacement(site, dc, choose):
     node = choose(dc.servers)
     node.stop()
-    empty(node.data_dir)
-    node.config["bootstrap_expect"] = None
+    site.reinstall_server(node)
     start_node(node)
     site.set_dns_token(node)
 
@@ -168,14 +144,13 @@ WORK = (
 
 def test_planned_work_raises_no_fault(site, seed):
     choices, deadline = random.Random(seed), time.monotonic() + settings.duration_s()
+    for dc in site.datacenters:  # an agent's first registration can precede its token's replication
+        wait_for("no problems", lambda dc=dc: site.command(dc.servers, "status").returncode == 0)
     reported = set()
     for node in site.servers:
         site.repeat(0.25, read_status, site, node, reported)
-    for release in ("current", "previous", "current"):
-        log(f"installing the {release} release")
-        install(site, release)
-    for dc in site.datacenters:
-        succeed(dc.servers, "POST", FINALIZE)
+    if site.upgrades:
+        upgrade(site)
     while not site.counts["rounds"] or time.monotonic() < deadline:
         for work in choices.sample(WORK, len(WORK)):
             dc = choices.choice(site.datacenters)

@@ -1,11 +1,14 @@
 """A credential changes."""
 
+import ssl
 from pathlib import Path
 
+from cryptography import x509
+
+from tests.support.harness import until
 from tests.system.chaos.soak.lifecycle import steps
 from tests.system.chaos.soak.lifecycle.credentials import replace_file
 from tests.system.chaos.soak.lifecycle.gateway import NAME
-from tests.system.chaos.soak.lifecycle.production import new_key
 from tests.system.chaos.soak.lifecycle.schedule import PARTS, event
 from tests.system.chaos.soak.lifecycle.steps import FAILOVER_S, FILES_S
 from tests.system.chaos.soak.lifecycle.truth import Wrong
@@ -31,49 +34,71 @@ def restart_and_deploy(run):
     steps.replace(run, run.world.kubernetes.pods)
 
 
+def finish_rotation_step(run):
+    reconnect_test_clients(run)
+    run.observe_for(FILES_S + 1)
+    run.site.check_certificates()
+
+
 @event(KIND, *PARTS)
 def renewed_ca(run):
-    """Follows "Rotate the CA" in docs/guides/tls.md, which also renews every certificate."""
-    authority = run.site.authority
-    old = authority.ca_text
-    authority.replace_ca()
-
-    def renew_all():
-        for identity in authority.identities.values():
-            authority.renew(identity)
-
-    for step in (
-        lambda: authority.trust(old + authority.ca_text),
-        renew_all,
-        lambda: authority.trust(authority.ca_text),
-    ):
-        step()
-        reconnect_test_clients(run)
-        run.observe_for(FILES_S + 1)
+    """The rotation also renews every certificate."""
+    for _ in run.site.rotate_ca():
+        finish_rotation_step(run)
     restart_and_deploy(run)
+
+
+@event(KIND, *PARTS, variants=("setup",))
+def invitation_during_ca_rotation(run):
+    """After each step but the last, a server is rebuilt and an agent gets new credentials."""
+    site = run.site
+    for step, _ in enumerate(site.rotate_ca()):
+        finish_rotation_step(run)
+        if step < 2:
+            node, host = run.choose(site.primary.servers), run.host()
+            site.wait_safe_to_restart(node)
+            with steps.unreachable(run, node):
+                node.stop()
+                site.reinstall_server(node)
+                steps.start_node(node)
+            site.wait_safe_to_restart(node)
+            site.set_up_agent(host.node, "-replace")
+            steps.restart(run, host.node)
+    restart_and_deploy(run)
+
+
+@event(KIND, "servers", variants=("setup",))
+def automatic_renewal(run):
+    """The certificate enters its last 90 days, and no operator acts."""
+    machine = run.server()
+
+    def presented():
+        text = ssl.get_server_certificate((machine.address, 8501), timeout=5)
+        return x509.load_pem_x509_certificate(text.encode())
+
+    with run.site.timers_paused:
+        aged = machine.age_certificate(days=280)
+        until("the aged certificate", lambda: presented() == aged, interval_s=0.5)
+    until("the renewed certificate", lambda: presented() != aged, interval_s=0.5)
+    assert (presented().not_valid_after - aged.not_valid_after).days >= 279
+    run.site.check_certificates()
 
 
 @event(KIND, "servers", "hosts")
 def renewed_encryption_key(run):
-    """Follows "Rotate the encryption key" in docs/guides/tls.md."""
-    site, new = run.site, new_key()
-    for dc in site.datacenters:
-        site.wait_safe_to_restart(dc.servers[0])
-        for flag in (f"-install={new}", f"-use={new}", f"-remove={site.keys['encrypt']}"):
-            site.operate(dc.servers, "keyring", flag)
-    site.keys["encrypt"] = new
+    site = run.site
+    site.rotate_key()
     steps.restart(run, run.host().node)  # with the old key in its file
     for node in site.nodes:
-        node.config["encrypt"] = new
-        node.write_config()
+        site.configure_key(node, "encrypt", site.keys["encrypt"])
 
 
 @event(KIND, "gateway", "orders", "shop")
 def renewed_token_files(run):
     world = run.world
-    for identity in (world.gateway.identity, world.kubernetes.identity):
-        steps.replace_token_file(run.site, identity)
-    steps.replace_token_file(run.site, run.applications.shop_identity)
+    for client in (world.gateway, world.kubernetes):
+        run.site.replace_client_token(client.identity)
+    run.site.replace_client_token(run.applications.shop_identity)
     steps.replace(run, world.kubernetes.pods)
     steps.replace(run, run.applications.shop)
 
@@ -82,10 +107,7 @@ def renewed_token_files(run):
 def renewed_node_tokens(run):
     """The DNS token, and the token that the agents store with each instance of `web`."""
     site, instances = run.site, [steps.web_of(host) for host in run.applications.hosts]
-    old, site.dns_token = site.dns_token, site.create_dns_token()
-    for node in site.nodes:
-        site.set_dns_token(node)
-    site.primary.delete_token(old)
+    site.replace_dns_token()
     secret, delete_old = steps.replace_token(site, instances[0].secret)
     for instance in instances:
         instance.secret = secret
@@ -143,7 +165,7 @@ def half_replaced_certificate(run):
         identity.install(pair)
 
 
-@event(KIND, "servers", "hosts")
+@event(KIND, "servers", "hosts", variants=("upgraded",))  # other agents have no certificate
 def expired_agent_certificate(run):
     host, authority = run.host(), run.site.authority
     identity, name = authority.identities[host.node.name], host.node.name

@@ -76,7 +76,7 @@ def fast_host_clock(run):
     run.observe_for(PROBE_S)
 
 
-@event(KIND, "hosts", "servers")
+@event(KIND, "hosts", "servers", variants=("upgraded",))  # other agents check no certificate
 def slow_host_clock(run):
     """The servers' certificates are not yet valid for the agent, so it could not reconnect."""
     host = run.host()

@@ -4,17 +4,13 @@ import shutil
 
 from tests.system.chaos.soak.lifecycle import steps
 from tests.system.chaos.soak.lifecycle.applications import REMOVAL_S
+from tests.system.chaos.soak.lifecycle.production import empty
 from tests.system.chaos.soak.lifecycle.schedule import event
 from tests.system.chaos.soak.lifecycle.steps import PROBE_S
 from tests.system.chaos.soak.topology import succeed
 
 KIND = "Something returns"
 SWEEP_S = 30  # the interval at which an agent looks for expired deregistration timers
-
-
-def empty(folder):
-    for path in folder.iterdir():
-        shutil.rmtree(path) if path.is_dir() else path.unlink()
 
 
 def restore_disk(node, image):
@@ -93,13 +89,11 @@ def old_server_disk(run):
 
 @event(KIND, "servers")
 def empty_server_disk(run):
-    """Follows "Replace a server" in docs/guides/servers.md."""
     machine = run.server()
     node = machine.node
     with steps.unreachable(run, node):
         node.stop()
-        empty(node.data_dir)
-        node.config["bootstrap_expect"] = None
+        run.site.reinstall_server(node)
         steps.start_node(node)
         run.site.set_dns_token(node)
     run.site.wait_safe_to_restart(node)
