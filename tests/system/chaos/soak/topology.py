@@ -37,7 +37,9 @@ class Connection(HttpClient):
 
 def attempt(node, method, path, body=None, token=..., timeout_s=3.0):
     """Send a request once. Return the response, or None if there is none."""
-    connection = vars(_thread).setdefault(node.name, Connection(node))
+    connection = vars(_thread).get(node.name)
+    if not connection or connection.connect != node.connect:  # an earlier test had the same name
+        connection = vars(_thread)[node.name] = Connection(node)
     try:
         return connection.request(method, path, body, token, timeout_s=timeout_s)
     except CONNECTION_ERRORS:
