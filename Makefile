@@ -204,8 +204,10 @@ $(B)/examples/%: client/examples/%.c client/rollcall.h $(B)/librollcall.a
 	@mkdir -p $(@D)
 	$(Q)$(CC) -std=c11 -D_GNU_SOURCE $(WARN) -O2 -g -Iclient -o $@ $< $(B)/librollcall.a $(CLIENT_LIBS) -lnghttp2 -luv
 
-$(B)/client-worker $(B)/client-lifecycle $(B)/client-caller: $(B)/client-%: tests/system/client/%.c client/rollcall.h $(B)/librollcall.a
-	$(Q)$(CC) -std=c11 -D_GNU_SOURCE $(WARN) -O2 -g -Iclient -o $@ $< $(B)/librollcall.a $(CLIENT_LIBS)
+$(B)/client-worker $(B)/client-lifecycle $(B)/client-caller: $(B)/client-%: tests/system/client/%.c
+$(B)/client-picker: tests/system/chaos/soak/lifecycle/callers/picker.c
+$(addprefix $(B)/client-,worker lifecycle caller picker): client/rollcall.h $(B)/librollcall.a
+	$(Q)$(CC) -std=c11 -D_GNU_SOURCE $(WARN) -O2 -g -Iclient -o $@ $(filter %.c,$^) $(B)/librollcall.a $(CLIENT_LIBS)
 
 $(B)/bench-pick: tests/bench/pick.c client/rollcall.h $(B)/$(CLIENT_SO)
 	$(Q)$(CC) $(filter-out -MMD -MP,$(BASE_CFLAGS)) -O2 $< -o $@
@@ -344,7 +346,7 @@ HOURS   ?= 1
 SECONDS ?= $(shell expr $(HOURS) '*' 3600)
 .PHONY: soak
 soak: test-deps
-	@$(MAKE) $(B)/rollcall client previous-release
+	@$(MAKE) $(B)/rollcall client $(B)/client-picker previous-release
 	@CHAOS_SECONDS=$(SECONDS) SEED=$(or $(SEED),$$(shuf -n 1 -i 1-1000000000)) \
 		$(PYTEST) -s --level=long $(shell find tests/system/chaos -name test_$(SUITE).py)
 

@@ -221,6 +221,7 @@ class Unbound(Resolver):
     """Unbound with stub zones."""
 
     executable = "unbound"
+    outgoing_address = "127.0.0.1"
 
     def zone_clauses(self, kind, zones):
         address = f"127.0.0.1@{self.dns_port}"
@@ -241,7 +242,7 @@ remote-control:
     control-enable: no
 server:
     interface: 127.0.0.1@{self.port}
-    outgoing-interface: 127.0.0.1
+    outgoing-interface: {self.outgoing_address}
     do-daemonize: no
     chroot: ""
     username: ""

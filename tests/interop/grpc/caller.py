@@ -65,10 +65,13 @@ class Caller:
         while self.pending:
             self.pending.popitem()[1][0].set_exception(EOFError("the caller has exited"))
 
-    def close(self):
+    def stop(self):
         self.process.kill()
         self.process.wait()
         self.reader.join()
+
+    def close(self):
+        self.stop()
         print(f"--- {self.client} {self.version}\n{self.log_path.read_text()[-3000:]}")
 
     def start(self, target=ORDERS, method="Name", timeout_s=TIMEOUT_S, wait_for_ready=False):

@@ -20,7 +20,7 @@ FIXED_SEED = "1"
 # The parts of the long level. A suite belongs to the first part that has a pattern for its name.
 PARTS = {
     "chaos": "chaos-* soak-* sim-* health-host_timeout-* health-service_events",
-    "lifecycle": "lifecycle-*",
+    "lifecycle": "lifecycle-* callers-*",
     "fuzz": "fuzz-*",
     "threads": "tsan-* threads-*",
     "analyzer": "analyzer",
@@ -50,7 +50,9 @@ LARGE_SUITES = set(re.findall(r"^\w\S*", LARGE_LIST.read_text(), re.MULTILINE))
 BUILDS = {
     "program": "{tree}/rollcall",
     "release": "{bin}",
-    "client": "client build/client-worker build/client-lifecycle build/client-caller",
+    "client": (
+        "client build/client-worker build/client-lifecycle build/client-caller build/client-picker"
+    ),
     "tools": "build/rollcall build/bench-load build/bench-pick build/dns-flood build/light-agents",
     "unit": "unit-bins UNIT_TREE={tree_name}",
     "optimized-unit": f"unit-bins UNIT_TREE=obj TEST='{' '.join(sorted(LARGE_SUITES))}'",

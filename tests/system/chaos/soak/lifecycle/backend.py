@@ -1,11 +1,60 @@
-"""A service that responds with its name: backend.py NAME ADDRESS PORT"""
+"""A service that responds with its name: backend.py NAME ADDRESS PORT
+
+The same port serves gRPC. Every method responds with the address and port that the call reached.
+"""
 
 import http.server
+import socket
+import struct
 import sys
+
+# RFC 9113. The backend decodes no headers, because python3-h2 would take longer than the calls.
+PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+FRAME_HEADER = struct.Struct("!IBI")  # the length and the type, the flags, the stream
+DATA, HEADERS, SETTINGS, PING, WINDOW_UPDATE = 0, 1, 4, 6, 8
+END_STREAM, ACK, END_HEADERS = 1, 1, 4
+GRPC_HEADERS = b"\x88\x00\x0ccontent-type\x10application/grpc"  # 0x88 is ":status: 200"
+GRPC_TRAILERS = b"\x00\x0bgrpc-status\x010"
+WINDOW_INCREMENT = 16384
+
+
+def frame(kind, flags, stream, payload=b""):
+    return FRAME_HEADER.pack(len(payload) << 8 | kind, flags, stream) + payload
+
+
+def serve_grpc(reader, connection):
+    """Respond to unary calls until the client closes the connection."""
+    text = "{}:{}".format(*connection.getsockname()).encode()
+    message = struct.pack("!BIBB", 0, len(text) + 2, 0x0A, len(text)) + text  # a StringValue
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    connection.sendall(frame(SETTINGS, 0, 0))
+    reader.read(len(PREFACE))
+    received = 0
+    while len(header := reader.read(FRAME_HEADER.size)) == FRAME_HEADER.size:
+        length_and_kind, flags, stream = FRAME_HEADER.unpack(header)
+        kind, payload = length_and_kind & 0xFF, reader.read(length_and_kind >> 8)
+        received += len(payload) if kind == DATA else 0
+        if received >= WINDOW_INCREMENT:
+            connection.sendall(frame(WINDOW_UPDATE, 0, 0, received.to_bytes(4, "big")))
+            received = 0
+        if kind in (SETTINGS, PING) and not flags & ACK:
+            connection.sendall(frame(kind, ACK, 0, payload if kind == PING else b""))
+        elif kind == DATA and flags & END_STREAM:
+            connection.sendall(
+                frame(HEADERS, END_HEADERS, stream, GRPC_HEADERS)
+                + frame(DATA, 0, stream, message)
+                + frame(HEADERS, END_HEADERS | END_STREAM, stream, GRPC_TRAILERS)
+            )
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"  # the connection watch needs an open connection
+
+    def handle(self):
+        if self.rfile.peek(4).startswith(PREFACE[:4]):
+            serve_grpc(self.rfile, self.connection)
+        else:
+            super().handle()
 
     def do_GET(self):
         body = sys.argv[1].encode()
