@@ -265,13 +265,21 @@ static void measure_ends(struct identities *all,
                 all->had_crl ? least(crl_s, INT32_MAX) : INT64_MAX);
 }
 
+/* A certificate that the server port refuses would also break the clients of the other ports. */
+static void refresh_after_rpc(struct identities *all, struct tls_identity *i, const char *name)
+{
+    if (i != NULL && !tls_identity_holds_back(all->rpc, i)) {
+        refresh_one(i, name);
+    }
+}
+
 void identities_reread(struct identities *all)
 {
     refresh_one(all->rpc, "internal_rpc");
-    refresh_one(all->checks, "checks");
-    refresh_one(all->https, "https");
-    refresh_one(all->dns, "dns_tls");
-    refresh_one(all->xds, "xds_tls");
+    refresh_after_rpc(all, all->checks, "checks");
+    refresh_after_rpc(all, all->https, "https");
+    refresh_after_rpc(all, all->dns, "dns_tls");
+    refresh_after_rpc(all, all->xds, "xds_tls");
 }
 
 struct tls_identity *identities_find_https(const struct identities *all,

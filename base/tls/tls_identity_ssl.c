@@ -32,6 +32,7 @@ struct tls_identity {
     _Atomic uint64_t version; /* counts the replacements of ctx */
     bool had_cas;             /* its store had CAs at first; a hashed directory adds them later */
     SSL_CTX *trusting;        /* the last ctx whose CAs led to its certificate; under `replacing` */
+    bool is_refusing;         /* the files are valid, but would break working connections */
     struct errmsg failure;    /* the problem that was reported; empty after a success */
 };
 
@@ -586,6 +587,17 @@ bool tls_identity_has_lost_ca(struct tls_identity *i)
     return is_lost;
 }
 
+bool tls_identity_holds_back(struct tls_identity *i, struct tls_identity *other)
+{
+    pthread_mutex_lock(&i->replacing);
+    const bool is_unapproved = i->s.alike && (i->is_refusing || look(&i->s) != i->seen);
+    pthread_mutex_lock(&other->lock);
+    const bool is_shared = given(i->s.cert_file) && strcmp(i->s.cert_file, other->s.cert_file) == 0;
+    pthread_mutex_unlock(&other->lock);
+    pthread_mutex_unlock(&i->replacing);
+    return is_unapproved && is_shared;
+}
+
 bool tls_identity_has_same_settings(struct tls_identity *i, const struct tls_identity *next)
 {
     const struct tls_settings *a = &i->s;
@@ -679,6 +691,7 @@ static int identity_replace(struct tls_identity *i, const struct tls_settings *s
     i->s = copy;
     i->seen = seen;
     i->retry_ms = 0;
+    i->is_refusing = false;
     i->failure.text[0] = '\0';
     pthread_mutex_unlock(&i->lock);
     SSL_CTX_free(was); /* when its last session has ended */
@@ -758,6 +771,7 @@ int tls_identity_refresh(struct tls_identity *i, bool *changed, struct errmsg *e
         *changed = result == 0 || strcmp(failure.text, i->failure.text) != 0;
         rc = result != 0 && *changed ? err_set(e, result, "%s", failure.text) : 0;
         i->seen = seen;
+        i->is_refusing = result == E_UNSUPPORTED;
         i->failure = failure;
         i->retry_ms = result != 0 ? clock_mono_ms() + RETRY_MS : 0;
     }

@@ -19,6 +19,9 @@ const char *tls_identity_rejection(struct tls_identity *i);
 /* Returns true if the certificate in use is from a CA that ca_file or ca_path had at an earlier
  * load, and no longer has. */
 bool tls_identity_has_lost_ca(struct tls_identity *i);
+/* Returns true if @other has the same cert_file as @i, and @i has refused its changed files or has
+ * not checked them yet. */
+bool tls_identity_holds_back(struct tls_identity *i, struct tls_identity *other);
 /* Returns true if @i and @next have the same paths and the same rules of verification. No other
  * thread may use @next. */
 bool tls_identity_has_same_settings(struct tls_identity *i, const struct tls_identity *next);

@@ -1,11 +1,14 @@
 """A reload and the periodic check apply one rule to the certificate of the server port."""
 
 import shutil
+import ssl
+from pathlib import Path
 
 import pytest
 
 from tests.support.harness import until
 from tests.support.pki import ExtendedPki
+from tests.support.ports import free_ports
 from tests.system.datacenters.federation import settings as datacenter
 from tests.system.datacenters.federation import wait_federated
 from tests.system.status.problems import is_settled, problems, wait_problem, wait_resolved
@@ -52,6 +55,33 @@ def test_files_that_peers_would_reject_are_refused_and_reported(server, extended
     install(settings, pki.server)
     node.put("/v1/agent/reload")
     wait_resolved(node, "cannot_reconnect")
+
+
+@pytest.mark.parametrize("is_shared", [True, False])
+def test_https_keeps_its_certificate_if_that_file_is_refused(
+    server, extended_pki, tmp_path, is_shared
+):
+    pki, settings = extended_pki, own_files(extended_pki, tmp_path)
+    (tmp_path / "https").mkdir()
+    https = pki.stanza(pki.pair((tmp_path if is_shared else tmp_path / "https") / "own"))
+    install(https, pki.server)
+    [port] = free_ports(1)
+    tls = {"internal_rpc": settings, "https": https}
+    node = server(config={"tls": tls, "ports": {"https": port}})
+
+    def presents(pair):
+        return ssl.get_server_certificate((node.host, port)) == Path(pair[0]).read_text()
+
+    for files in (settings, https):
+        install(files, pki.of_other_ca)
+    wait_problem(node, "cannot_reconnect", Subject="changed_files")
+    assert node.request("GET", "/v1/status/settled?verify").status != 200  # it reads all files
+    until("the right certificate", lambda: presents(pki.server if is_shared else pki.of_other_ca))
+
+    renewed = pki.issue("-server")
+    for files in (settings, https):
+        install(files, renewed)
+    until("the renewed certificate", lambda: presents(renewed))
 
 
 @pytest.mark.parametrize("is_reloaded", [True, False])
