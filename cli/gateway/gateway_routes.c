@@ -276,8 +276,11 @@ int gateway_routes_accept(struct gateway_routes *r, struct errmsg *e)
     if (r->hold.has_ended && !gateway_routes_are_withheld(r)) {
         r->hold.index = 0; /* the next loss needs its own hold, even if it has the same text */
     }
+    if (r->latest == NULL) {
+        return 0; /* the routes could not be listed, and the next rejection needs previous ones */
+    }
     if (!gateway_routes_are_withheld(r)) {
-        routes_replace(&r->previous, r->latest); /* NULL if the routes could not be listed */
+        routes_replace(&r->previous, r->latest);
         r->previous_index = r->latest_index;
     } else if (is_new) {
         json_t *list = route_selection_list(&r->selection, r->latest);
@@ -287,7 +290,7 @@ int gateway_routes_accept(struct gateway_routes *r, struct errmsg *e)
         routes_replace(&r->previous, list);
         json_decref(list);
     }
-    if (!is_new || r->previous == NULL || r->file.path == NULL) {
+    if (!is_new || r->file.path == NULL) {
         return 0;
     }
     char *text = json_dumps(r->previous, JSON_COMPACT);

@@ -16,6 +16,8 @@
 #include "cli/gateway/own_config.h"
 
 enum {
+    LIST_RETRY_MIN_MS = 1000,
+    LIST_RETRY_MAX_MS = 60 * 1000,
     REREADS_MAX = 2,  /* routes that keep changing must still reach the gateway */
     WAIT_MIN_MS = 250 /* while a report is due */
 };
@@ -30,6 +32,7 @@ int route_feed_open(struct route_feed *feed,
         .options = *o,
         .read = o->read_retry,
         .apply = o->apply_retry,
+        .list = {.min_ms = LIST_RETRY_MIN_MS, .max_ms = LIST_RETRY_MAX_MS},
         .inventory = {.call = o->call, .service = o->service, .gateway = o->gateway},
         .routes = {.call = o->call, .service = o->service, .gateway = o->gateway, .hold = hold},
         .splits = {.call = o->call, .service = o->service},
@@ -207,6 +210,7 @@ static uint64_t feed_wait_ms(const struct route_feed *feed, uint64_t wait_ms)
     const uint64_t now_ms = clock_mono_ms();
     const uint64_t limits_ms[] = {
         feed->apply.pause_ms,
+        feed->list.pause_ms,
         feed_active_hold(feed) != NULL ? feed->options.hold_poll_ms : 0,
         feed->inventory.refresh_ms != 0 ? INVENTORY_DELAY_S * 1000 : 0,
         feed->report_ms > now_ms + WAIT_MIN_MS ? feed->report_ms - now_ms : WAIT_MIN_MS,
@@ -278,7 +282,12 @@ static int feed_select(struct route_feed *feed, struct errmsg *e)
     }
     int rc = feed_must_resume(feed) ? gateway_routes_resume(&feed->routes, e) : 0;
     rc = rc != 0 ? rc : gateway_routes_select(&feed->routes, e);
-    return may_hold ? rc : 0; /* without -share, the latest routes need no list */
+    if (rc != 0 && !may_hold) {
+        backoff_fail(&feed->list); /* the latest routes need no list, but a rejection does */
+        return 0;
+    }
+    backoff_reset(&feed->list);
+    return rc;
 }
 
 static int feed_read_and_select(struct route_feed *feed,
@@ -386,8 +395,12 @@ void route_feed_done(struct route_feed *feed, enum apply_result result, struct s
             buf_reset(&feed->rejection);
             buf_add_slice(&feed->rejection, reason);
             gateway_report_set_problem(&feed->report, REPORT_REFUSED, feed->index, reason);
-            backoff_reset(&feed->apply);
             feed->needs_previous = gateway_routes_reject(&feed->routes);
+            if (!gateway_routes_are_withheld(&feed->routes)) {
+                backoff_reset(&feed->apply);
+            } else if (!feed->needs_previous) {
+                backoff_fail(&feed->apply); /* each attempt checks all forms of the restrictions */
+            }
             break;
         case APPLY_INVALID:
             gateway_report_set_problem(&feed->report, REPORT_REFUSED, feed->index, reason);

@@ -14,7 +14,10 @@ pytestmark = pytest.mark.ci
 
 
 class ProxyHandler(Handler):
-    """Forwards a request to the node. on_rendering() sees a configuration before the command."""
+    """Forwards a request to the node. on_rendering() sees a configuration before the command.
+
+    If on_request() returns a status, the request fails with it.
+    """
 
     def read_body(self):
         self.body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
@@ -24,7 +27,9 @@ class ProxyHandler(Handler):
         if self.command == "PUT":
             self.reply(200, {}, b"true")  # a status report
             return
-        self.server.on_request(self.path)
+        if status := self.server.on_request(self.path):
+            self.reply(status, {}, b"failed by the test")
+            return
         response = self.server.node.request(self.command, self.path, self.body, timeout_s=120)
         if self.path.startswith("/v1/routes/render/nginx"):
             self.server.on_rendering(response.text)
