@@ -2,9 +2,12 @@
  * found to be. */
 #include "cli/gateway/gateway_names.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "base/divisor.h"
 
 static const struct slice head = {"    server ", 11};
 static const struct slice mark = {"; # name", 8}; /* at the end of a line */
@@ -112,17 +115,57 @@ static void recall_line(struct gateway_name *names, size_t n, struct slice line)
     }
 }
 
+/* Returns the least common multiple of the numbers of addresses in the server lines at the start of
+ * @text. It is at most 720,720, because a name has at most 16 addresses. */
+static uint64_t upstream_scale(struct slice text, struct gateway_name *names, size_t n)
+{
+    uint64_t scale = 1;
+    struct slice line;
+    struct slice name;
+    struct slice more;
+    while (next_line(&text, &line) && slice_starts(line, head)) {
+        const struct gateway_name *found =
+            split_line(line, &name, &more) ? find_name(names, n, name) : NULL;
+        if (found != NULL && found->n > 0) {
+            scale *= found->n / greatest_common_divisor(scale, found->n);
+        }
+    }
+    return scale;
+}
+
+/* Appends @text, with the number after " weight=" multiplied by @factor. */
+static void add_scaled(struct buf *out, struct slice text, uint64_t factor)
+{
+    static const struct slice key = {" weight=", 8};
+    const char *found = memmem(text.p, text.len, key.p, key.len);
+    const size_t start = found != NULL ? (size_t)(found - text.p) + key.len : text.len;
+    size_t end = start;
+    while (end < text.len && text.p[end] >= '0' && text.p[end] <= '9') {
+        end++;
+    }
+    uint64_t weight;
+    if (!slice_to_u64(slice_of(text.p + start, end - start), UINT32_MAX, &weight)) {
+        buf_add_slice(out, text);
+        return;
+    }
+    buf_add(out, text.p, start);
+    buf_printf(out, "%" PRIu64, weight * factor);
+    buf_add_slice(out, slice_from(text, end));
+}
+
+/* Appends a line for each address of @found. Together they get @scale times the weight in @more. */
 static void add_lines(struct buf *out,
                       const struct gateway_name *found,
                       struct slice name,
-                      struct slice more)
+                      struct slice more,
+                      uint64_t scale)
 {
     for (unsigned i = 0; found != NULL && i < found->n; i++) {
         const char *address = found->addresses[i];
         const bool ipv6 = strchr(address, ':') != NULL;
         buf_add_slice(out, head);
         buf_printf(out, ipv6 ? "[%s]" : "%s", address);
-        buf_add_slice(out, more);
+        add_scaled(out, more, scale / found->n);
         buf_printf(out, "; # %s\n", found->name);
     }
     if (found == NULL || found->n == 0) {
@@ -155,9 +198,18 @@ size_t gateway_names_resolve(struct buf *text, struct slice before, gateway_look
     while (next_line(&before, &line)) {
         recall_line(names, n, line);
     }
-    while (next_line(&rest, &line)) {
+    uint64_t scale = 0; /* of the current upstream; 0 outside its server lines */
+    for (struct slice from = rest; next_line(&rest, &line); from = rest) {
+        if (!slice_starts(line, head)) {
+            scale = 0;
+        } else if (scale == 0) {
+            scale = upstream_scale(from, names, n);
+        }
         if (split_line(line, &name, &more)) {
-            add_lines(&out, find_name(names, n, name), name, more);
+            add_lines(&out, find_name(names, n, name), name, more, scale);
+        } else if (scale > 1) {
+            add_scaled(&out, line, scale);
+            buf_add_char(&out, '\n');
         } else {
             buf_add_slice(&out, line);
             buf_add_char(&out, '\n');
@@ -174,10 +226,8 @@ size_t gateway_names_settle(struct buf *text, const char *file)
 {
     struct buf before = BUF_INIT;
     FILE *f = file == NULL ? NULL : fopen(file, "re");
-    size_t n = 1;
-    while (f != NULL && n > 0 && buf_reserve(&before, 65536) != NULL) {
-        n = fread(before.p + before.len, 1, 65536, f); /* an error is as its end: no memory */
-        before.len += n;
+    while (f != NULL && !feof(f) && !ferror(f) && buf_reserve(&before, 65536) != NULL) {
+        before.len += fread(before.p + before.len, 1, 65536, f);
     }
     if (f != NULL) {
         (void)fclose(f); /* was only read */

@@ -15,7 +15,7 @@ static void answer(struct gateway_name *name, const char *first, const char *sec
 {
     name->known = true;
     for (const char *const *a = (const char *const[]){first, second, NULL}; *a != NULL; a++) {
-        strcpy(name->addresses[name->n++], *a);
+        (void)snprintf(name->addresses[name->n++], GATEWAY_ADDRESS_SIZE, "%s", *a);
     }
 }
 
@@ -27,6 +27,9 @@ static void dns(struct gateway_name *names, size_t n)
             answer(&names[i], "10.0.0.1", "fe80::1");
         } else if (strcmp(names[i].name, "db") == 0) {
             answer(&names[i], "10.0.0.2", NULL);
+        } else if (strcmp(names[i].name, "pool") == 0) {
+            answer(&names[i], "10.0.1.1", "10.0.1.2");
+            answer(&names[i], "10.0.1.3", NULL);
         } else if (strcmp(names[i].name, "gone") == 0) {
             names[i].known = true;
         }
@@ -51,7 +54,7 @@ static const char before[] =
     "}\n";
 static const char after[] =
     "upstream a {\n"
-    "    server 10.1.1.1:80 weight=1;\n"
+    "    server 10.1.1.1:80 weight=2;\n"
     "    server 10.0.0.1:80 weight=2; # web\n"
     "    server [fe80::1]:80 weight=2; # web\n"
     "    server 127.0.0.1:1 down; # gone is not found\n"
@@ -59,7 +62,7 @@ static const char after[] =
     "upstream b {\n"
     "    server 10.0.0.1:81 weight=1; # web\n"
     "    server [fe80::1]:81 weight=1; # web\n"
-    "    server 10.0.0.2:81 weight=1; # db\n"
+    "    server 10.0.0.2:81 weight=2; # db\n"
     "}\n";
 
 static void resolve(struct buf *text, const char *from, const char *last, gateway_look_up *look_up)
@@ -79,6 +82,29 @@ static void each_address_of_a_name_gets_a_line(void **state)
     resolve(&text, before, "", dns);
     assert_string_equal(text.p, after);
     assert_int_equal(asked, 3); /* each name once */
+    buf_fini(&text);
+}
+
+static void addresses_of_a_name_divide_its_weight(void **state)
+{
+    struct buf text = BUF_INIT;
+    (void)state;
+    resolve(&text,
+            "    server 10.1.1.1:80 weight=90 max_fails=0;\n"
+            "    server pool:80 weight=5 max_fails=0; # name\n"
+            "    server web:80 weight=5 max_fails=0 backup; # name\n"
+            "}\n"
+            "    server 10.1.1.1:80 weight=7 max_fails=0;\n",
+            "", dns);
+    assert_string_equal(text.p,
+                        "    server 10.1.1.1:80 weight=540 max_fails=0;\n"
+                        "    server 10.0.1.1:80 weight=10 max_fails=0; # pool\n"
+                        "    server 10.0.1.2:80 weight=10 max_fails=0; # pool\n"
+                        "    server 10.0.1.3:80 weight=10 max_fails=0; # pool\n"
+                        "    server 10.0.0.1:80 weight=15 max_fails=0 backup; # web\n"
+                        "    server [fe80::1]:80 weight=15 max_fails=0 backup; # web\n"
+                        "}\n"
+                        "    server 10.1.1.1:80 weight=7 max_fails=0;\n");
     buf_fini(&text);
 }
 
@@ -158,6 +184,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_address_of_a_name_gets_a_line),
+        cmocka_unit_test(addresses_of_a_name_divide_its_weight),
         cmocka_unit_test(without_an_answer_names_keep_what_they_had),
         cmocka_unit_test(other_lines_are_not_touched),
         cmocka_unit_test(very_many_names_are_bounded),
