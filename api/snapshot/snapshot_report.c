@@ -9,6 +9,7 @@
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_replica.h"
 #include "registry/catalog/owned.h"
+#include "registry/routes/route_preview.h"
 #include "registry/routes/route_split.h"
 
 int report_begin(struct restore_report *report, struct reg *store, bool is_secondary)
@@ -112,16 +113,78 @@ static void add_split(struct report_splits *splits,
     }
 }
 
+/* Returns true if @entry is a valid preview. Sets @service to a part of its key. */
+static bool read_preview(const struct reg_kv *entry,
+                         struct slice *service,
+                         struct route_preview *out)
+{
+    return route_preview_is_entry(entry->key, entry->value, service) &&
+           route_preview_parse(entry->key, entry->value, out, NULL) == 0;
+}
+
+/* An empty tag means that the host has no preview. */
+static void add_preview(struct report_previews *previews,
+                        struct slice service,
+                        const char *host,
+                        const char *current_tag,
+                        const char *saved_tag)
+{
+    if (strcmp(current_tag, saved_tag) != 0 && previews->count++ < REPORT_PREVIEWS_MAX) {
+        buf_put_bytes(&previews->listed, service);
+        buf_put_bytes(&previews->listed, slice_str(host));
+        buf_put_bytes(&previews->listed, slice_str(current_tag));
+        buf_put_bytes(&previews->listed, slice_str(saved_tag));
+    }
+}
+
+static void compare_saved_preview(struct restore_report *report, const struct reg_kv *saved)
+{
+    struct reg_kv current;
+    struct route_preview before;
+    struct route_preview after;
+    struct slice service;
+    if (!read_preview(saved, &service, &after)) {
+        return;
+    }
+    (void)hash_map_put(&report->saved_keys, hash64(HASH64_INIT, saved->key), 0); /* sticky */
+    reg_read_begin(report->reader);
+    const bool exists = reg_kv_find(report->reader, saved->key, &current) &&
+                        read_preview(&current, &service, &before);
+    add_preview(&report->changed_previews, service, after.host, exists ? before.tag : "",
+                after.tag);
+    reg_read_end(report->reader);
+}
+
+/* Call it inside a read transaction. */
+static void list_removed_previews(struct restore_report *report)
+{
+    struct reg_iter keys;
+    struct reg_kv entry;
+    struct route_preview preview;
+    struct slice service;
+    reg_kvs(report->reader, &keys, SLICE_LIT("routes/"), slice_of(NULL, 0));
+    while (reg_kvs_next(&keys, &entry)) {
+        if (read_preview(&entry, &service, &preview) &&
+            hash_map_find(&report->saved_keys, hash64(HASH64_INIT, entry.key)) == NULL) {
+            add_preview(&report->changed_previews, service, preview.host, preview.tag, "");
+        }
+    }
+    reg_iter_end(&keys);
+}
+
 bool report_add_key(struct restore_report *report, struct slice row, struct buf *kept_row)
 {
     struct reg_kv saved;
     struct reg_kv current;
     struct slice service;
-    if (reg_kv_decode(row, &saved) != 0 || !route_split_is_key(saved.key, &service) ||
-        !route_split_is_value(saved.value)) {
+    if (reg_kv_decode(row, &saved) != 0) {
         return false;
     }
-    (void)hash_map_put(&report->saved_splits, hash64(HASH64_INIT, saved.key), 0); /* sticky */
+    if (!route_split_is_key(saved.key, &service) || !route_split_is_value(saved.value)) {
+        compare_saved_preview(report, &saved);
+        return false;
+    }
+    (void)hash_map_put(&report->saved_keys, hash64(HASH64_INIT, saved.key), 0); /* sticky */
     reg_read_begin(report->reader);
     const bool exists = route_split_entry(report->reader, service, &current);
     const bool is_kept = split_guard_stops_service(report->reader, service, saved.value);
@@ -139,7 +202,7 @@ bool report_add_key(struct restore_report *report, struct slice row, struct buf 
 static void add_removed_split(void *arg, struct slice service, const struct reg_kv *current)
 {
     struct restore_report *report = arg;
-    if (hash_map_find(&report->saved_splits, hash64(HASH64_INIT, current->key)) == NULL) {
+    if (hash_map_find(&report->saved_keys, hash64(HASH64_INIT, current->key)) == NULL) {
         add_split(&report->changed_splits, service, current->value, slice_of(NULL, 0));
     }
 }
@@ -174,13 +237,15 @@ int report_end(struct restore_report *report, bool find_removed)
     }
     reg_read_begin(report->reader);
     route_splits_each(report->reader, add_removed_split, report);
+    list_removed_previews(report);
     reg_read_end(report->reader);
     reg_reader_close(report->reader);
     report->reader = NULL;
     const bool complete = buf_ok(&report->kept) && buf_ok(&report->restored.listed) &&
                           buf_ok(&report->removed.listed) &&
                           buf_ok(&report->changed_splits.listed) &&
-                          buf_ok(&report->kept_splits.listed) && !report->saved_splits.failed;
+                          buf_ok(&report->kept_splits.listed) &&
+                          buf_ok(&report->changed_previews.listed) && !report->saved_keys.failed;
     return complete ? 0 : E_NOMEM;
 }
 
@@ -207,6 +272,19 @@ static void render_splits(struct json *j, const char *key, const struct report_s
     json_emit(j, "]}");
 }
 
+static void render_previews(struct json *j, const struct report_previews *previews)
+{
+    json_emit(j, "PreviewsChanged:{Count:?,Previews:[", J(previews->count));
+    for (struct rd it = rd_of(buf_slice(&previews->listed)); rd_left(&it) > 0;) {
+        const struct slice service = rd_bytes(&it);
+        const struct slice host = rd_bytes(&it);
+        const struct slice before = rd_bytes(&it);
+        json_emit(j, "{Service:?,Host:?,Before:?,After:?}", J(service), J(host), J(before),
+                  J(rd_bytes(&it)));
+    }
+    json_emit(j, "]}");
+}
+
 void report_render(const struct restore_report *report, struct json *j)
 {
     render_tokens(j, "TokensRestored", &report->restored);
@@ -214,6 +292,7 @@ void report_render(const struct restore_report *report, struct json *j)
     json_put_u64(j, "InstancesLeftDeregistered", report->deregistered);
     render_splits(j, "SplitsChanged", &report->changed_splits);
     render_splits(j, "SplitsKept", &report->kept_splits);
+    render_previews(j, &report->changed_previews);
 }
 
 void report_fini(struct restore_report *report)
@@ -223,5 +302,6 @@ void report_fini(struct restore_report *report)
     buf_fini(&report->removed.listed);
     buf_fini(&report->changed_splits.listed);
     buf_fini(&report->kept_splits.listed);
-    hash_map_fini(&report->saved_splits);
+    buf_fini(&report->changed_previews.listed);
+    hash_map_fini(&report->saved_keys);
 }

@@ -1,5 +1,6 @@
 /* The comparison of an archive with the current state, before it is restored: which tokens the
- * restore adds and removes, which instances it adds or leaves out, and which splits it changes.
+ * restore adds and removes, which instances it adds or leaves out, and which splits and previews
+ * it changes.
  *
  * It runs on the restore's thread and reads the store in short transactions. It never contains a
  * token's secret. */
@@ -13,6 +14,7 @@
 enum {
     REPORT_TOKENS_MAX = 1000, /* listed in each direction; the counts are complete */
     REPORT_SPLITS_MAX = 1000,
+    REPORT_PREVIEWS_MAX = 1000,
     REPORT_DESCRIPTION_MAX = 256 /* bytes */
 };
 
@@ -26,6 +28,11 @@ struct report_splits {
     struct buf listed; /* service, current and saved split of each, by buf_put_bytes() */
 };
 
+struct report_previews {
+    uint64_t count;
+    struct buf listed; /* service, host, current and saved tag of each, by buf_put_bytes() */
+};
+
 /* Zeroed at first. */
 struct restore_report {
     struct reg_reader *reader;
@@ -34,10 +41,11 @@ struct restore_report {
     struct buf kept;   /* u64 hash of the accessor ID of each token that both states have */
     struct report_tokens restored;
     struct report_tokens removed;
-    uint64_t deregistered;        /* instances that stay deregistered */
-    struct hash_map saved_splits; /* the hashes of the archive's keys of traffic splits */
+    uint64_t deregistered;      /* instances that stay deregistered */
+    struct hash_map saved_keys; /* the hashes of the archive's keys of splits and previews */
     struct report_splits changed_splits;
     struct report_splits kept_splits; /* the saved ones would stop their services */
+    struct report_previews changed_previews;
 };
 
 /* Starts the comparison. @is_secondary: the restore has REG_RESTORE_SECONDARY. Returns 0, E_FULL or

@@ -193,7 +193,8 @@ struct restore_values {
 
 static const struct flag restore_flags[] = {
     {"dry-run", FLAG_BOOL, offsetof(struct restore_values, dry_run), NULL,
-     "Verify the archive, show the tokens and traffic splits that the restore would change, and "
+     "Verify the archive, show the tokens, traffic splits and previews that the restore would "
+     "change, and "
      "change nothing."},
     {"health-grace", FLAG_STRING, offsetof(struct restore_values, health_grace), "duration",
      "For a Consul snapshot: how long a node keeps its saved health while no Rollcall agent has "
@@ -368,7 +369,27 @@ static void add_split_list(struct buf *out, const char *heading, const json_t *s
     }
 }
 
-static void add_splits(struct buf *out, const json_t *report, bool is_dry_run)
+static void add_preview_list(struct buf *out, const char *heading, const json_t *previews)
+{
+    const json_t *listed = json_object_get(previews, "Previews");
+    const long long count = object_int(previews, "Count");
+    if (count > 0) {
+        buf_printf(out, "%s (%lld):\n", heading, count);
+    }
+    for (size_t i = 0; i < json_array_size(listed); i++) {
+        const json_t *preview = json_array_get(listed, i);
+        const char *before = object_str(preview, "Before");
+        const char *after = object_str(preview, "After");
+        escape_line(out, "  %s at %s: from %s to %s", object_str(preview, "Service"),
+                    object_str(preview, "Host"), before[0] != '\0' ? before : "no preview",
+                    after[0] != '\0' ? after : "no preview");
+    }
+    if (count > (long long)json_array_size(listed)) {
+        buf_printf(out, "  and %lld more\n", count - (long long)json_array_size(listed));
+    }
+}
+
+static void add_release_changes(struct buf *out, const json_t *report, bool is_dry_run)
 {
     add_split_list(out, is_dry_run ? "Traffic splits to change" : "Traffic splits changed",
                    json_object_get(report, "SplitsChanged"), false);
@@ -376,6 +397,8 @@ static void add_splits(struct buf *out, const json_t *report, bool is_dry_run)
                    is_dry_run ? "Traffic splits to skip, because they use no passing instance"
                               : "Traffic splits skipped, because they use no passing instance",
                    json_object_get(report, "SplitsKept"), true);
+    add_preview_list(out, is_dry_run ? "Previews to change" : "Previews changed",
+                     json_object_get(report, "PreviewsChanged"));
 }
 
 static void add_tokens(struct buf *out, const char *heading, const json_t *tokens)
@@ -424,7 +447,7 @@ static int print_report(struct cli_call *call, const json_t *report)
     buf_add_str(&call->out, "Restored snapshot\n");
     add_tokens(&call->out, "Tokens restored", json_object_get(report, "TokensRestored"));
     add_tokens(&call->out, "Tokens removed", json_object_get(report, "TokensRemoved"));
-    add_splits(&call->out, report, false);
+    add_release_changes(&call->out, report, false);
     cli_consul_report_add(&call->out, json_object_get(report, "Consul"));
     const int status = cli_flush(call);
     if (json_object_get(report, "InstancesLeftCritical") != NULL) {
@@ -446,8 +469,9 @@ static int print_dry_run(struct cli_call *call, const json_t *report)
 {
     add_tokens(&call->out, "Tokens to restore", json_object_get(report, "TokensRestored"));
     add_tokens(&call->out, "Tokens to remove", json_object_get(report, "TokensRemoved"));
-    add_splits(&call->out, report, true);
-    buf_add_str(&call->out, call->out.len == 0 ? "No token or traffic split would change.\n" : "");
+    add_release_changes(&call->out, report, true);
+    buf_add_str(&call->out,
+                call->out.len == 0 ? "No token, traffic split or preview would change.\n" : "");
     cli_consul_report_add(&call->out, json_object_get(report, "Consul"));
     buf_add_str(&call->out, "Dry run: nothing was restored\n");
     return cli_flush(call);
@@ -470,12 +494,12 @@ static bool restore_may_affect_services(struct cli_call *call)
            restore_finds_entries(cli_get(call, "/v1/routes/splits"));
 }
 
-/* Prints the changes of splits before they are made. A failure is left to the restore itself, which
- * also works with a server that has no dry run. */
-static void restore_announce_splits(struct upload *u)
+/* Prints the changes of splits and previews before they are made. A failure is left to the restore
+ * itself, which also works with a server that has no dry run. */
+static void restore_announce_changes(struct upload *u)
 {
     struct buf *text = cli_buf(u->call);
-    add_splits(text, cli_json(restore_send(u, true)), true);
+    add_release_changes(text, cli_json(restore_send(u, true)), true);
     if (text->len > 0) {
         (void)cli_error("%.*s", (int)text->len - 1, cli_string(text));
     }
@@ -497,7 +521,7 @@ static int restore_perform(struct upload *u)
 {
     const struct restore_values *v = u->call->values;
     if (!v->dry_run && restore_may_affect_services(u->call)) {
-        restore_announce_splits(u);
+        restore_announce_changes(u);
     }
     struct cli_request *q = u->sys == 0 ? restore_send(u, v->dry_run) : NULL;
     if (q == NULL || u->sys != 0) {
@@ -557,7 +581,8 @@ const struct cli_command cli_snapshot_restore = {
         "The server "
         "saves the current state first, and the command prints how to undo the restore.\n"
         "\n"
-        "The command first lists the traffic splits that will change. It skips a saved split that "
+        "The command first lists the traffic splits and previews that will change. It skips a "
+        "saved split that "
         "would leave a running service without a usable instance.\n"
         "\n"
         "FILE can also be a Consul snapshot. Its instances keep their saved health, and the "

@@ -87,7 +87,7 @@ def test_dry_run_shows_the_changes_through_a_client_agent(server, client_agent, 
     node.output("snapshot", "save", tmp_path / "backup")
     dry_run = ("snapshot", "restore", "-dry-run", tmp_path / "backup")
     set_split(node, blue=100, green=0)
-    assert "No token or traffic split would change" in agent.output(*dry_run, token=node.token)
+    assert "No token, traffic split or preview would" in agent.output(*dry_run, token=node.token)
 
     set_split(node, blue=0, green=100)
     token = node.create_token('acl = "read"')
@@ -98,6 +98,29 @@ def test_dry_run_shows_the_changes_through_a_client_agent(server, client_agent, 
     assert node.request("GET", "/v1/acl/token/self", token=token).status == 200
     assert "Restored a snapshot" not in node.log()
     assert "restored_share" not in node.request("GET", "/v1/agent/metrics").text
+
+
+def test_restore_lists_its_changes_of_previews(server, tmp_path):
+    def preview(tag, host):
+        node.output("routes", "preview", SERVICE, tag, host)
+
+    node = with_blue_and_green(server())
+    for host in ("same.test", "deleted.test", "moved.test"):
+        preview("green", host)
+    node.output("snapshot", "save", tmp_path / "backup")
+    node.output("routes", "preview", "-delete", SERVICE, "deleted.test")
+    preview("blue", "moved.test")
+    preview("blue", "new.test")
+    changes = """ (3):
+  orders at deleted.test: from no preview to green
+  orders at moved.test: from blue to green
+  orders at new.test: from blue to no preview
+"""
+    dry_run = ("snapshot", "restore", "-dry-run", tmp_path / "backup")
+    assert f"Previews to change{changes}" in node.output(*dry_run)
+    output = node.output("snapshot", "restore", tmp_path / "backup")
+    assert f"Previews to change{changes}" in output and f"Previews changed{changes}" in output
+    assert "Previews" not in node.output(*dry_run)
 
 
 @pytest.mark.parametrize("path", ["-", "/dev/stdin"])
