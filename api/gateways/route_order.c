@@ -1,5 +1,6 @@
 /* Routes are sorted by rank. Among the routes of a service that have the same rank, a stricter one
- * comes first. Strictness is only a partial order, so a second pass applies it. */
+ * comes first. Strictness is only a partial order, so a second pass applies it. Any plugin may
+ * restrict access, so a route with plugins precedes an otherwise equally strict one without. */
 #include "api/gateways/route_order.h"
 
 #include <limits.h>
@@ -12,9 +13,15 @@ enum { MOVE_DISTANCE_MAX = 64 };
 struct sort_key {
     uint64_t rank;
     unsigned service;    /* ascends with the name of the service */
-    unsigned strictness; /* route_strictness() */
+    unsigned strictness; /* twice route_strictness(), plus 1 for plugins */
     unsigned position;
 };
+
+/* Returns 2 for a known restriction, 1 for other plugins, and otherwise 0. */
+static unsigned sort_key_class(const struct sort_key *key)
+{
+    return key->strictness < 2 ? key->strictness : 2;
+}
 
 static int sort_key_compare(const void *a, const void *b)
 {
@@ -23,8 +30,8 @@ static int sort_key_compare(const void *a, const void *b)
     if (x->rank != y->rank) {
         return x->rank < y->rank ? -1 : 1;
     }
-    if (x->service == y->service && (x->strictness > 0) != (y->strictness > 0)) {
-        return x->strictness > 0 ? -1 : 1;
+    if (x->service == y->service && sort_key_class(x) != sort_key_class(y)) {
+        return sort_key_class(x) > sort_key_class(y) ? -1 : 1;
     }
     return (x->position > y->position) - (x->position < y->position);
 }
@@ -55,7 +62,8 @@ static unsigned order_find_tie_position(const struct reg_route *routes,
     const struct reg_route route = order_without_closure(&routes[keys[at].position]);
     for (unsigned i = at; i-- > first;) {
         const struct reg_route other = order_without_closure(&routes[keys[i].position]);
-        if (route_is_stricter(&route, &other)) {
+        const bool adds_plugins = route.plugins.len > 0 && other.plugins.len == 0;
+        if (adds_plugins ? route_is_as_strict(&route, &other) : route_is_stricter(&route, &other)) {
             position = i;
         } else if (routes_overlap_loosely(&route, &other) ||
                    routes_overlap_loosely(&other, &route)) {
@@ -76,8 +84,9 @@ bool route_order_sort(const struct reg_route *routes, unsigned n, unsigned *orde
         /* A route from a base path yields to an equal route that was written on purpose. */
         const uint64_t rank = reg_route_rank(route) << 1 | (route->source == ROUTE_BASE_PATH);
         service += i > 0 && !slice_ieq(routes[i - 1].service, route->service);
-        keys[i] = (struct sort_key){rank << CHAR_BIT | route_hosts_rank(route), service,
-                                    route_strictness(route), i};
+        const unsigned strictness = route_strictness(route) << 1 | (route->plugins.len > 0);
+        keys[i] =
+            (struct sort_key){rank << CHAR_BIT | route_hosts_rank(route), service, strictness, i};
     }
     qsort(keys, n, sizeof *keys, sort_key_compare);
     for (unsigned i = 1; i < n; i++) {

@@ -176,6 +176,22 @@ def test_tie_removes_no_restricting_plugin(node):
     assert node.get("/v1/routes/conflicts")[0]["Serves"]["ID"] == "a"
 
 
+@pytest.mark.parametrize(
+    ("published", "pinned", "winner"),
+    [
+        ("none", "none", "pinned"),
+        ("required", "required", "pinned"),
+        ("required", "none", "published"),
+    ],
+)
+@pytest.mark.parametrize("pinned_id", ["a", "z"])
+def test_tie_removes_no_custom_plugin(node, published, pinned, winner, pinned_id):
+    register(node, "shop", 9, {"route-m": f"/admin/* auth={published}"})
+    route = {"Path": "/admin/*", "Auth": pinned, "Plugins": {"apisix": {"staff-only": {}}}}
+    node.put(f"/v1/routes/service/shop/{pinned_id}", route)
+    assert match(node, "/admin/x")["Route"]["ID"] == {"pinned": pinned_id, "published": "m"}[winner]
+
+
 def test_tie_between_services_stays_a_conflict(node):
     publish(node, "shop", "GET /admin/*", "/admin/* auth=required")
     assert node.get("/v1/routes/conflicts") == []
