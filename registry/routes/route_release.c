@@ -376,16 +376,36 @@ static void release_check_manual_preview(struct release *release,
 
 /* ---- the merge ---- */
 
+/* Returns true if instances publish different sets of routes, or two routes with one ID. A route
+ * that an instance publishes may then not be served. The candidates must be in gathered order. */
+static bool release_has_versions(const struct merge *m)
+{
+    if (m->sets.len / sizeof(struct set) > 1 && sets_of(m)[1].hash != 0) { /* keys come last */
+        return true;
+    }
+    const struct candidate *candidates = (const struct candidate *)(const void *)m->candidates.p;
+    const size_t n = m->candidates.len / sizeof *candidates;
+    struct hash_map ids = {.len = 0};
+    size_t count = 0;
+    for (; count < n && sets_of(m)[candidates[count].set].hash != 0; count++) {
+        (void)hash_map_put(&ids, hash64(0, candidate_id(m, &candidates[count])), true);
+    }
+    stored_must(ids.failed ? E_NOMEM : 0, "routes");
+    const bool repeats_id = ids.len < count;
+    hash_map_fini(&ids);
+    return repeats_id;
+}
+
 static bool release_is_needed(const struct merge *m)
 {
-    const size_t n_sets = m->sets.len / sizeof(struct set);
-    const bool versions_differ = n_sets > 1 && sets_of(m)[1].hash != 0; /* keys come last */
     return m->to->rules >= FEATURE_ROUTE_RELEASES &&
-           (m->split.n_groups > 0 || m->previews.len > 0 || (versions_differ && m->has_protected));
+           (m->split.n_groups > 0 || m->previews.len > 0 ||
+            (m->has_protected && release_has_versions(m)));
 }
 
 bool merge_apply_release(struct merge *m)
 {
+    must_have(&m->text);
     if (!release_is_needed(m)) {
         return false;
     }

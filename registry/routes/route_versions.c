@@ -180,6 +180,22 @@ void merge_add_remark(struct merge *m, struct slice id, uint8_t source, const ch
     merge_add_error(m, where, text);
 }
 
+/* Reports an ID that one instance gives to different routes among the @n candidates. Sources
+ * override each other on purpose, and the IDs of imports are not the user's choice. */
+static void report_repeated_id(struct merge *m, const struct candidate *c, size_t n)
+{
+    for (size_t i = 1; i < n && m->to->rules >= FEATURE_ROUTE_RELEASES; i++) {
+        const bool is_native = c[i].source > ROUTE_TRAEFIK && c[i].source < ROUTE_KV;
+        if (is_native && c[i].set == c[i - 1].set && c[i].source == c[i - 1].source &&
+            !reg_route_same_content(candidate_record(m, &c[i]), candidate_record(m, &c[i - 1]))) {
+            merge_add_remark(m, candidate_id(m, c), c[i].source,
+                             "an instance publishes different routes with this ID, so some may not "
+                             "be served; give each its own ID");
+            return;
+        }
+    }
+}
+
 bool merge_choose(struct merge *m, const struct candidate *c, size_t n, struct reg_route *out)
 {
     const struct set *sets = sets_of(m);
@@ -199,6 +215,7 @@ bool merge_choose(struct merge *m, const struct candidate *c, size_t n, struct r
     }
     out->is_partial =
         out->pool.len > 0 && out->instances < m->n_instances && all_have_pool(m, c, n, out->pool);
+    report_repeated_id(m, c, n);
     const bool waits = must_wait(m, c, n, out);
     if (waits || (winner != c && first_working(m, c, 1) == NULL)) {
         merge_add_remark(

@@ -122,6 +122,27 @@ def test_no_guard_is_added_without_need(server):
     assert served(node, "/public/img/x") == "login crashed v1 v2"
 
 
+def named(path, **fields):
+    return {"ID": "x", "Path": path, **fields}
+
+
+@pytest.mark.parametrize(
+    ("routes", "needs"),
+    [
+        (["/admin/* scopes=a", "/admin/* scopes=b"], "login a b"),
+        ([named("/*", Scopes=["a"]), named("/admin/*", Scopes=["b"])], "login a b"),
+        ([named("/*", Auth="required"), named("/admin/x", Auth="required"), "/admin/*"], "login"),
+    ],
+)
+def test_routes_of_one_instance_with_one_id_keep_their_protection(server, routes, needs):
+    node = server()
+    start(node, "v1", Routes=routes)
+    assert served(node, "/admin/x") == f"{needs} v1"
+    assert "give each its own ID" in errors(node)
+    start(node, "v1", Routes=[routes[0], routes[0]])
+    assert errors(node) == ""
+
+
 def test_guard_for_a_base_path_and_for_an_instance_with_a_warning(server):
     node = server(config={"route_imports": True})
     start(node, "v2", "/api/* auth=none")
