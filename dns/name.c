@@ -94,6 +94,7 @@ int dns_zone_init(struct dns_zone *zone, const struct dns_options *options, stru
 void dns_zone_change(struct dns_zone *zone, const struct dns_options *options)
 {
     zone->options.settings = options->settings;
+    zone->options.caller_zones = options->caller_zones;
 }
 
 enum dns_suffix_id dns_zone_domain(const struct dns_zone *zone,

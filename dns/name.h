@@ -40,7 +40,7 @@ struct dns_zone {
  * datacenter is no DNS name, the domain is longer than DNS_DOMAIN_MAX, or it equals alt_domain. */
 enum { DNS_DOMAIN_MAX = 128 };
 int dns_zone_init(struct dns_zone *zone, const struct dns_options *options, struct errmsg *e);
-/* Applies options->settings. The other options stay as they are. */
+/* Applies the settings and the callers' zones. The other options stay as they are. */
 void dns_zone_change(struct dns_zone *zone, const struct dns_options *options);
 
 /* Converts a configured TTL to the seconds of a record. */

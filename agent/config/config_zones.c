@@ -28,7 +28,7 @@ static int zones_finish_locality(struct config *c, struct errmsg *e)
     return c->locality_json != NULL ? 0 : err_set(e, E_NOMEM, "locality: %s", err_text(E_NOMEM));
 }
 
-static struct slice zones_agent_zone(const struct config *c)
+struct slice config_agent_zone(const struct config *c)
 {
     struct slice zone = slice_str(c->locality_zone);
     for (size_t i = 0; i < c->node_meta.n && zone.len == 0; i++) {
@@ -98,7 +98,7 @@ static int zones_finish_subnets(struct config *c, struct errmsg *e)
 
 int config_finish_zones(struct config *c, struct errmsg *e)
 {
-    c->zones.agent_zone = zones_agent_zone(c);
+    c->zones.agent_zone = config_agent_zone(c);
     const int rc = zones_finish_locality(c, e);
     return rc != 0 ? rc : zones_finish_subnets(c, e);
 }

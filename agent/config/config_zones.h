@@ -8,4 +8,7 @@
  * zone_subnets, or E_NOMEM. */
 int config_finish_zones(struct config *c, struct errmsg *e);
 
+/* Returns locality.zone, or else the zone in node_meta, which a reload can change. */
+struct slice config_agent_zone(const struct config *c);
+
 #endif

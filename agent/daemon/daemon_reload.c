@@ -42,8 +42,8 @@ struct serving_change {
 static void reload_change_serving(void *arg)
 {
     const struct serving_change *change = arg;
-    const struct dns_options dns = daemon_dns_options(change->daemon, &change->next->dns);
     daemon_apply_to_serving(change->daemon, change->next);
+    const struct dns_options dns = daemon_dns_options(change->daemon, &change->next->dns);
     serve_set_dns(change->daemon->serve, &dns);
 }
 

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "agent/config/config_cluster.h"
+#include "agent/config/config_zones.h"
 #include "agent/daemon/resolve.h"
 #include "agent/gauges.h"
 #include "agent/reconciler/raft_id.h"
@@ -87,6 +88,7 @@ void daemon_apply_to_serving(struct daemon *d, const struct config *c)
     config_copy_reloadable(&d->server.settings, c, &c->api, sizeof c->api);
     d->access = c->http_access;
     d->dns_settings = c->dns;
+    d->server.zones.agent_zone = config_agent_zone(c);
 
     const struct request_limits_options limits = daemon_request_limits(c);
     request_limits_set(d->requests, &limits);
@@ -250,7 +252,7 @@ struct dns_options daemon_dns_options(const struct daemon *d, const struct dns_s
         .datacenter = c->datacenter,
         .node = c->node_name,
         .server_service = "consul",
-        .caller_zones = options_zones(d),
+        .caller_zones = d->server.zones,
         .read_barrier = d->read_barrier,
         .federation = d->listener != NULL ? agent_listener_federation(d->listener) : NULL,
         .translate_wan_addrs = c->api.translate_wan_addrs,

@@ -305,6 +305,20 @@ def test_files_set_the_zones_of_the_agent_and_its_services(server, tmp_path):
     assert health(node, "passing&zone=b") == "there"
 
 
+@pytest.mark.parametrize("through_agent", [False, True])
+def test_reload_changes_the_zone_of_the_callers(server, client_agent, through_agent):
+    node = first = server(config={"node_meta": {"zone": "a"}})
+    register_all(first, ALL)
+    if through_agent:
+        node = client_agent([first], config={"node_meta": {"zone": "a"}})
+    for zone, expected in (("a", "a1 a2"), ("b", "b1 b2"), (None, ALL), ("c", "c1 c2")):
+        node.config["node_meta"] = {"zone": zone} if zone else {}
+        node.write_config()
+        node.put("/v1/agent/reload")
+        for _ in range(3):  # an agent forwards the first lookups, and then has the service
+            assert (health(node), resolve(node)) == (expected, expected)
+
+
 @pytest.mark.parametrize(
     ("settings", "message"),
     [
