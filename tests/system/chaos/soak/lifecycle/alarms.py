@@ -43,6 +43,11 @@ def identity_of(labels):
     return labels["alertname"], labels["job"], labels.get("condition")
 
 
+def is_guard(problem):
+    """A guard is reported for as long as versions with different protection run side by side."""
+    return "another version of the service protects" in problem["Cause"]
+
+
 class Alarms:
     """Reports each paging alert that no running event expects. An alert pages if it is critical."""
 
@@ -68,10 +73,14 @@ class Alarms:
                 if labels["severity"] == "critical" and self.firing[key] not in self.expected:
                     self.site.report(f"an alert has paged without a fault: {labels}")
 
-    def problems(self, dc):
-        """Return the problems that `rollcall status` lists, or None if it fails."""
+    def _status(self, dc):
         done = self.site.command(dc.servers, "status", "-format=json")
         return json.loads(done.stdout)["Problems"] if done.returncode < 2 else None
+
+    def problems(self, dc):
+        """Return the problems that `rollcall status` lists, or None if it fails."""
+        listed = self._status(dc)
+        return listed and [problem for problem in listed if not is_guard(problem)]
 
     def _wait(self, condition, problem):
         try:
@@ -94,6 +103,10 @@ class Alarms:
         def is_firing():
             return identity in list(self.firing.values())
 
+        def has_resolved():
+            is_shared = condition == "route_rejected" and any(map(is_guard, self._status(dc) or []))
+            return is_shared or not is_firing()
+
         def wait():
             self._wait(is_listed, f"rollcall status does not list {condition} for {subject}")
             self._wait(is_firing, f"the alert {alert} does not fire for {condition}")
@@ -102,7 +115,7 @@ class Alarms:
         self.expected.append(identity)
         yield wait
         self._wait(lambda: not is_listed(), f"rollcall status lists {condition} after the repair")
-        self._wait(lambda: not is_firing(), f"the alert {alert} fires after the repair")
+        self._wait(has_resolved, f"the alert {alert} fires after the repair")
         self.expected.remove(identity)
 
     def verify(self):

@@ -6,25 +6,22 @@ import os
 import signal
 import socket
 import sys
-from dataclasses import dataclass, field
+import threading
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from tests.support.balancer import balancer
 from tests.support.harness import until
 from tests.system.chaos.soak.lifecycle.truth import Endpoint
+from tests.system.chaos.soak.lifecycle.versions import FIRST, Version
 from tests.system.chaos.soak.services import spawn
-from tests.system.chaos.soak.topology import succeed
+from tests.system.chaos.soak.topology import attempt, succeed
 
 BACKEND = [sys.executable, "-I", "-S", Path(__file__).with_name("backend.py")]
 API_PORT = 8080  # of the service in own-ca.md
-INTERVAL_S, TIMEOUT_S, REMOVAL_S = 2, 1, 60
+INTERVAL_S, TIMEOUT_S, REMOVAL_S, DRAIN_S = 2, 1, 60, 3
 AS_PID_1 = ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc"]
 ports = itertools.cycle(range(10_000, 30_000))
-
-
-def routes(service, protection="auth=required"):
-    """Return an open route, and a protected one below it."""
-    return [f"/{service}/*", f"/{service}/admin/* {protection}"]
 
 
 @dataclass(eq=False)
@@ -45,6 +42,9 @@ class Instance:
     host: object  # a Machine or a PlainHost
     port: int = field(default_factory=lambda: next(ports))
     process: object = None
+    version: Version = FIRST
+    tag: str = "blue"  # a successor keeps it
+    deregistrations: int = 0  # each one ends a maintenance
 
     @property
     def id(self):
@@ -54,12 +54,25 @@ class Instance:
     def endpoint(self):
         return Endpoint(self.host.dc.name, self.service, f"{self.host.address}:{self.port}")
 
+    @property
+    def protected_paths(self):
+        return self.version.protected_paths(self.service, self.port)
+
     def backend(self):
+        """The response to a request names the paths that the gateway must protect."""
         address = "0.0.0.0" if self.host.prefix else self.host.address
-        return [*self.host.prefix, *BACKEND, self.service, address, str(self.port)]
+        body = " ".join([self.service, self.tag, *self.protected_paths])
+        return [*BACKEND, body, address, str(self.port)]
 
     def spawn(self):
-        return spawn(self.site, self.service, self.backend())
+        return spawn(self.site, self.service, [*self.host.prefix, *self.backend()])
+
+    def marker(self, mode):
+        """Return the file that changes the response to health checks. backend.py has the modes."""
+        return self.site.directory / f"{self.service}-{self.port}.{mode}"
+
+    def successor(self, version):
+        return replace(self, port=next(ports), process=None, version=version)
 
     def serves(self):
         with socket.create_connection((self.host.address, self.port), 1):
@@ -84,38 +97,50 @@ class ApiInstance(Instance):
 
     registry: object = None  # an agent or the load balancer
     secret: str = ""
+    adjustments: list = field(default_factory=list)  # features change the whole service with them
+    registered: dict | None = field(default=None, init=False)
+    mutex: object = field(default_factory=threading.RLock, init=False)
 
-    def definition(self, protection="auth=required"):
+    def definition(self, protection=None):
         is_local = self.registry is getattr(self.host, "node", None)
         target = "127.0.0.1" if is_local else self.host.address
-        check = {
-            "HTTP": f"http://{target}:{self.port}/health",
+        options = {
             "Interval": f"{INTERVAL_S}s",
             "Timeout": f"{TIMEOUT_S}s",
             "DeregisterCriticalServiceAfter": f"{REMOVAL_S}s",
         }
-        open_route, protected_route = routes(self.service, protection)
-        meta = {"route-all": open_route, "route-admin": protected_route}
-        body = {"Name": self.service, "ID": self.id, "Port": self.port, "Meta": meta}
-        return body | {"Check": check} | ({} if is_local else {"Address": target})
+        checks = [{"HTTP": f"http://{target}:{self.port}{self.version.health_path}"} | options]
+        checks += [{"TCP": f"{target}:{self.port}"} | options] * self.version.has_tcp_check
+        routes = self.version.routes(self.service, self.port, protection)
+        meta = {f"route-{name}": route for name, route in routes.items()} | self.version.meta
+        body = {"Name": self.service, "ID": self.id, "Port": self.port, "Tags": [self.tag]}
+        body |= {"Meta": meta, "Checks": checks} | ({} if is_local else {"Address": target})
+        for adjust in self.adjustments:
+            adjust(self, body)
+        return body
 
     def call(self, path, body=None, statuses=(200,)):
         succeed([self.registry], "PUT", f"/v1/agent/service/{path}", body, self.secret, statuses)
 
     def register(self, **changes):
-        self.call("register", self.definition() | changes)
+        with self.mutex:
+            self.registered = self.definition() | changes
+            self.call("register", self.registered)
+
+    def repeat_registration(self):
+        with self.mutex:
+            if self.registered:
+                path = "/v1/agent/service/register"
+                attempt(self.registry, "PUT", path, self.registered, self.secret)
 
     def deregister(self):
-        self.call(f"deregister/{self.id}", statuses=(200, 404))  # an attempt may have succeeded
+        with self.mutex:
+            self.registered, self.deregistrations = None, self.deregistrations + 1
+            self.call(f"deregister/{self.id}", statuses=(200, 404))  # an attempt may have succeeded
 
     def start(self):
         self.launch()
         self.register()
-
-    def successor(self):
-        return ApiInstance(
-            self.site, self.service, self.host, registry=self.registry, secret=self.secret
-        )
 
 
 @dataclass(eq=False)
@@ -125,22 +150,25 @@ class SelfRegistering(Instance):
     env: dict = field(default_factory=dict)
 
     def spawn(self):
-        programs, flags = self.site.programs, [f"--address={self.host.address}"]
-        flags.append(f"--port={self.port}")
+        programs, flags = self.site.programs, [f"--port={self.port}"]
+        if not self.host.prefix:  # otherwise the local agent has the address
+            flags.append(f"--address={self.host.address}")
         if self.service == "hello":
             return spawn(self.site, "hello", [programs["hello"], *flags], self.env)
-        flags += [f"-name={self.service}", "-check-http=/health", f"-check-interval={INTERVAL_S}s"]
-        flags += [f"-route={route}" for route in routes(self.service)]
+        flags += [f"-name={self.service}", f"-id={self.id}", f"-tag={self.tag}"]
+        flags += [f"-check-http={self.version.health_path}", f"-check-interval={INTERVAL_S}s"]
+        flags += [f"-check-timeout={TIMEOUT_S}s", f"-drain={DRAIN_S}s"]
+        flags += [
+            f"-route={each}" for each in self.version.routes(self.service, self.port).values()
+        ]
+        flags += [f"-meta={key}={value}" for key, value in self.version.meta.items()]
         command = [*AS_PID_1, programs["current"], "run", *flags, "--", *self.backend()]
-        return spawn(self.site, self.service, command, self.env)
+        return spawn(self.site, self.service, [*self.host.prefix, *command], self.env)
 
     def deregister(self):
         pid = self.process.pid
         children = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
         os.kill(int(children[0]) if children else pid, signal.SIGTERM)
-
-    def successor(self):
-        return SelfRegistering(self.site, self.service, self.host, env=self.env)
 
 
 class LoadBalancer:
@@ -162,20 +190,25 @@ class LoadBalancer:
 
 
 class Applications:
-    """The instances, by service. Those of `web` and `api` are also in Machine.instances."""
+    """The instances, by service. Those on hosts with an agent are in Machine.instances."""
 
     def __init__(self, site):
         self.site, self.balancer = site, LoadBalancer(site)
         self.hosts = [site.machines[agent] for dc in site.datacenters for agent in dc.agents]
-        web = self.create_secret("web")
+        self.versions = [FIRST]  # those that a deployment can choose
+        web = {"secret": self.create_secret("web"), "adjustments": []}
+        cart = {"PATH": os.defpath, "CONSUL_HTTP_TOKEN": self.create_secret("cart")}
         for host in self.hosts:
-            succeed([host.node], "GET", "/v1/acl/token/self", token=web)
+            succeed([host.node], "GET", "/v1/acl/token/self", token=web["secret"])
             host.instances += [
                 Instance(site, "api", host, API_PORT),
-                ApiInstance(site, "web", host, registry=host.node, secret=web),
+                ApiInstance(site, "web", host, registry=host.node, **web),
             ]
+            if host.dc is site.primary:
+                host.instances.append(SelfRegistering(site, "cart", host, env=cart))
         self.shop_identity = site.add_client("shop", ServiceIdentities=[{"ServiceName": "shop"}])
         pay = {"registry": self.balancer.client, "secret": self.create_secret("pay")}
+        pay["adjustments"] = []
         shop = self.shop_identity.environment(site.primary.servers)
         hello = {"CONSUL_HTTP_ADDR": f"{self.balancer.address}:8500"}
         hello["CONSUL_HTTP_TOKEN"] = self.create_secret("hello")
@@ -192,6 +225,11 @@ class Applications:
     def instances(self):
         on_hosts = (instance for host in self.hosts for instance in host.instances)
         return [*on_hosts, *self.pay, *self.shop, *self.hello]
+
+    def list_of(self, instance):
+        """Return the list in which events find an instance."""
+        is_on_agent = instance.service in ("web", "cart")
+        return instance.host.instances if is_on_agent else getattr(self, instance.service)
 
     def close(self):
         self.balancer.running.close()

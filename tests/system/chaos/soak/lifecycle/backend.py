@@ -1,9 +1,13 @@
 """A service that responds with its name: backend.py NAME ADDRESS PORT
 
 The same port serves gRPC. Every method responds with the address and port that the call reached.
+
+NAME starts with the service. While the file SERVICE-PORT.warn exists, health requests get 429.
+While SERVICE-PORT.crash exists, they end the process.
 """
 
 import http.server
+import os
 import socket
 import struct
 import sys
@@ -57,8 +61,14 @@ class Handler(http.server.BaseHTTPRequestHandler):
             super().handle()
 
     def do_GET(self):
-        body = sys.argv[1].encode()
-        self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+        body, status = sys.argv[1].encode(), b"200 OK"
+        if self.path.count("/") == 1:  # a health request
+            marker = f"{sys.argv[1].split()[0]}-{sys.argv[3]}"
+            if os.access(f"{marker}.crash", os.F_OK):
+                os._exit(1)
+            if os.access(f"{marker}.warn", os.F_OK):
+                status = b"429 Too Many Requests"
+        self.wfile.write(b"HTTP/1.1 %s\r\nContent-Length: %d\r\n\r\n%s" % (status, len(body), body))
 
 
 class Server(http.server.ThreadingHTTPServer):

@@ -1,10 +1,11 @@
 """HAProxy and its updater on their own host, as in docs/guides/gateways/haproxy.md."""
 
+import http.client
 import socket
 import subprocess
 
 from tests.support.harness import ROOT, until
-from tests.system.chaos.deployment import HTTP_PORT
+from tests.system.chaos.deployment import CONNECTION_ERRORS, HTTP_PORT
 from tests.system.chaos.soak.lifecycle.production import documented
 from tests.system.chaos.soak.services import spawn
 
@@ -20,7 +21,11 @@ class Gateway:
         self.prefix = site.network.inside(self.address)
         self.identity = site.add_client("gateway", ServiceIdentities=[{"ServiceName": NAME}])
         self.base, routes = site.directory / "haproxy.cfg", site.directory / "routes.cfg"
+        self.routes = routes
         self.flags = [f"-listen={self.address}:{HTTP_PORT}", "-auth-by=members", f"-out={routes}"]
+        self.options = []  # further flags of the updater
+        self.pinned_paths = {}  # service -> a path that is protected for all versions
+        self.previews = {}  # service -> the host name that reaches only its canary
         self.program, self.updater = site.first_program, None
 
         base, members = documented(GUIDE, "haproxy")[:2]
@@ -41,10 +46,23 @@ class Gateway:
             self.updater.terminate()
             self.updater.wait()
         flags = ["-watch", f"-gateway={NAME}", f"-check=haproxy -c -f {self.base} -f {{}}"]
+        flags += self.options
         command = [self.program, "routes", "render", *flags, *self.flags, "haproxy"]
         env = self.identity.environment(self.site.primary.servers) | variables
         command = [*self.prefix, *command, "sh", "-c", RELOAD]
         self.updater = spawn(self.site, "updater", command, env)
+
+    def get(self, path, host=None):
+        """Send an anonymous request. Return the status, or None, and the words of the body."""
+        connection = http.client.HTTPConnection(self.address, HTTP_PORT, timeout=15)
+        try:
+            connection.request("GET", path, headers={"Host": host or self.address})
+            response = connection.getresponse()
+            return response.status, response.read().decode().lower().replace(",", "").split()
+        except CONNECTION_ERRORS as error:
+            return None, [repr(error)]
+        finally:
+            connection.close()
 
     def backends(self):
         """Return the addresses to which the running HAProxy sends each service's requests."""

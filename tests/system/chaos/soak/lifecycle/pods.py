@@ -4,8 +4,9 @@ import itertools
 from dataclasses import dataclass, field
 
 from tests.packaging.kubernetes.example_cluster import NAMESPACE, SLICES, sync_flags
-from tests.system.chaos.soak.lifecycle.applications import Instance, PlainHost, routes
+from tests.system.chaos.soak.lifecycle.applications import Instance, PlainHost
 from tests.system.chaos.soak.lifecycle.credentials import replace_file
+from tests.system.chaos.soak.lifecycle.versions import FIRST
 from tests.system.chaos.soak.services import spawn
 from tests.system.kubernetes.sync import PREFIX, RULES
 
@@ -20,6 +21,10 @@ class Pod(Instance):
     cluster: object = None
     name: str = field(default_factory=lambda: f"orders-{next(_numbers)}")
 
+    @property
+    def id(self):
+        return f"shop.orders.{self.name}"
+
     def start(self):
         self.launch()
         self.cluster.publish(self, ready=True)
@@ -31,7 +36,8 @@ class Pod(Instance):
         super().kill()
         self.cluster.publish(self, ready=None)
 
-    def successor(self):
+    def successor(self, _version):
+        """The routes belong to the Kubernetes Service, so all pods have the same."""
         return self.cluster.create_pod()
 
 
@@ -65,8 +71,9 @@ class Kubernetes:
         host = next(host for host in self.hosts if all(p.host is not host for p in self.published))
         return Pod(self.site, "orders", host, POD_PORT, cluster=self)
 
-    def annotate_routes(self, protection="auth=required"):
-        annotations = {"rollcall/routes": "\n".join(routes("orders", protection))}
+    def annotate_routes(self, protection=None):
+        routes = FIRST.routes("orders", POD_PORT, protection).values()
+        annotations = {"rollcall/routes": "\n".join(routes)}
         changes = {"metadata": {"annotations": annotations}}
         self.plane.call("PATCH", f"{NAMESPACE}/services/orders", changes)
 

@@ -1,18 +1,19 @@
 """Events, and the order in which they run. Events that use different parts of the site overlap."""
 
-import contextlib
+import importlib
 import random
 import statistics
 import time
 from collections.abc import Callable
 from concurrent.futures import FIRST_COMPLETED, wait
+from pathlib import Path
 from typing import NamedTuple
 
-from tests.support.harness import until
-from tests.system.chaos.soak.lifecycle.truth import Cause
-from tests.system.chaos.soak.topology import log
+from tests.system.chaos.soak.lifecycle.occurrence import Occurrence
+from tests.system.chaos.soak.lifecycle.pairs import PART_OF_SERVICE
 
 PARTS = frozenset({"servers", "hosts", "gateway", "orders", "pay", "shop", "hello"})
+ON_HOSTS = ("web", "cart")
 VARIANTS = ("setup", "upgraded")  # of the site
 EVENTS = {}  # name -> Event
 
@@ -23,109 +24,62 @@ class Event(NamedTuple):
     parts: frozenset
     early: bool  # the previous release handles it, so it can happen before the finalization
     variants: tuple = VARIANTS  # the sites in which it can occur
+    services: tuple = ()  # those whose instances it changes; by default, one for each part
+    excludes: tuple = ()  # the features with which it cannot occur
 
     @property
     def name(self):
         return self.function.__name__
 
 
-def event(kind, *parts, early=False, variants=VARIANTS):
+def event(kind, *parts, early=False, **options):
     """Add a function to EVENTS. It gets an Occurrence, and must repair what it breaks."""
 
     def add(function):
-        assert set(parts) <= PARTS and set(variants) <= set(VARIANTS)
-        EVENTS[function.__name__] = Event(function, kind, frozenset(parts), early, variants)
+        added = Event(function, kind, frozenset(parts), early, **options)
+        assert added.parts <= PARTS and set(added.variants) <= set(VARIANTS)
+        EVENTS[added.name] = added
         return function
 
     return add
 
 
-class Occurrence:
-    """One run of an event."""
-
-    def __init__(self, world, event, seed):
-        self.world, self.site, self.applications = world, world.site, world.applications
-        self.event, self.random = event, random.Random(seed)
-        self.cause = Cause(event.name, event.kind)
-
-    def run(self):
-        log(f"{self.event.name} starts")
-        self.event.function(self)
-        if "servers" in self.event.parts:  # before later writes hide a loss
-            self.world.verify_data()
-        log(f"{self.event.name} ends after {time.monotonic() - self.cause.started:.0f} s")
-
-    def choose(self, options, describe=lambda option: option.name):
-        option = self.random.choice(options)
-        log(f"  {self.event.name}: {describe(option)}")
-        return option
-
-    def host(self):
-        return self.choose(self.applications.hosts, lambda host: host.node.name)
-
-    def server(self):
-        """Return the Machine of a server. Leaders and the primary datacenter are preferred."""
-        dc = self.random.choice([self.site.primary, *self.site.datacenters])
-        self.site.wait_safe_to_restart(dc.servers[0])
-        return self.site.machines[self.choose([dc.servers.leader(), *dc.servers])]
-
-    @contextlib.contextmanager
-    def changing(self, delay_s, listed=(), unlisted=()):
-        """The block starts or stops instances. Wait until lookups follow, which takes delay_s."""
-        truth, before = self.world.truth, [each.endpoint for each in (*listed, *unlisted)]
-        truth.record(before, None, self.cause)
-        yield
-        after = [each.endpoint for each in listed]  # the block can change an address
-        truth.record(set(before) - set(after), False, self.cause, delay_s)
-        truth.record(after, True, self.cause, delay_s)
-        until("the lookups to follow", lambda: truth.has_spread(self.cause), interval_s=0.1)
-
-    def excusing(self, delay_s, applies):
-        return self.world.truth.excuse(self.cause, applies, delay_s)
-
-    def excuse(self, delay_s, applies):
-        """Allow the selected mismatches from now on, for delay_s."""
-        with self.excusing(delay_s, applies):
-            pass
-
-    def alarm(self, dc, condition, subject, alert):
-        return self.world.alarms.expecting(dc, condition, subject, alert)
-
-    def observe_for(self, seconds):
-        """Only the passing of time shows that lookups stay right."""
-        assert not self.site.stopping.wait(seconds), "the test has ended"
+def load_events_and_features():
+    for folder in ("events", "features"):
+        for module in sorted(Path(__file__).with_name(folder).glob("*.py")):
+            importlib.import_module(f"{__package__}.{folder}.{module.stem}")
 
 
 class Schedule:
-    def __init__(self, world, pool, seed):
-        self.world, self.pool, self.random = world, pool, random.Random(seed)
-        self.causes = []
+    def __init__(self, world, pool, seed, pairs):
+        self.world, self.pool, self.pairs = world, pool, pairs
+        self.random, self.causes = random.Random(seed), []
 
     def shuffled(self, events):
         return self.random.sample(events, len(events))
 
+    def _prepare(self, each):
+        uses = self.pairs.choose(each, self.random)
+        parts = each.parts.union(*({PART_OF_SERVICE[s], *f.parts} for f, s in uses))
+        return Occurrence(self.world, each, uses, self.random.getrandbits(64)), parts
+
     def run(self, events, deadline=float("inf")):
         """Start the events in order, and skip those whose parts are in use until they are free."""
-        pending = [(each, self.random.getrandbits(64)) for each in events]
-        running = {}
+        pending, running = dict(map(self._prepare, events)), {}
         while running or (pending and time.monotonic() < deadline):
-            blocked = set().union(*(each.parts for each in running.values()))
-            for each, seed in list(pending) if time.monotonic() < deadline else []:
-                if not each.parts & blocked:
-                    pending.remove((each, seed))
+            blocked = set().union(*(parts for _, parts in running.values()))
+            for occurrence, parts in list(pending.items()) if time.monotonic() < deadline else []:
+                if not parts & blocked:
                     self.world.site.count("events that overlap another", bool(running))
-                    occurrence = Occurrence(self.world, each, seed)
-                    self.causes.append(occurrence.cause)
-                    running[self.pool.submit(occurrence.run)] = each
-                    blocked |= each.parts
-                elif len(each.parts) > len(PARTS) / 2:  # it would otherwise always be last
+                    running[self.pool.submit(occurrence.run)] = occurrence, pending.pop(occurrence)
+                    blocked |= parts
+                elif occurrence.event.parts == PARTS:  # it would otherwise always be last
                     break
             for future in wait(running, return_when=FIRST_COMPLETED).done:
-                del running[future]
+                occurrence, _ = running.pop(future)
+                self.causes.append(occurrence.cause)
                 future.result()
-
-    def count(self, name):
-        return sum(cause.name == name for cause in self.causes)
+                self.pairs.record(occurrence.event, occurrence.uses)
 
     def table(self):
         """Return the count, and the median and longest time of wrong lookups, of each event."""

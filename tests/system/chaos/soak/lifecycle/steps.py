@@ -6,7 +6,8 @@ import subprocess
 
 from tests.support import network
 from tests.support.harness import freeze, until
-from tests.system.chaos.soak.lifecycle.applications import INTERVAL_S, TIMEOUT_S
+from tests.system.chaos.partial_workload import wait_for
+from tests.system.chaos.soak.lifecycle.applications import INTERVAL_S, TIMEOUT_S, SelfRegistering
 from tests.system.chaos.soak.lifecycle.credentials import replace_file
 from tests.system.chaos.soak.lifecycle.observers import GATEWAY
 from tests.system.chaos.soak.lifecycle.truth import Wrong
@@ -21,6 +22,8 @@ RECONNECT_S = 8  # docs/reference/limits.md, "Dropped connections"
 FAILOVER_S = 10  # docs/guides/servers.md, "Failover of commands"
 FILES_S = 5  # docs/guides/tls.md, "Credential files"
 REPAIR_S = 2  # docs/guides/kubernetes-sync.md, "Failures"
+REPLICATION_S = 2  # docs/concepts/datacenters.md, of ACLs to a secondary datacenter
+GATEWAY_FAULT_S = 300  # longer than any event in which the gateway is outdated
 
 
 def is_delayed(mismatch):
@@ -56,18 +59,71 @@ def late_for(service):
     return lambda mismatch: mismatch.endpoint.service == service and mismatch.wrong is Wrong.LATE
 
 
-def replace(run, instances, position=None):
+def operate(run, *arguments):
+    """Repeat an operator's command until it succeeds, because another event can stop a server."""
+
+    def has_succeeded():
+        done = run.site.command(run.site.primary.servers, *arguments)
+        if done.returncode:
+            raise OSError(done.stdout + done.stderr)
+        return True
+
+    wait_for(f"rollcall {' '.join(arguments)}", has_succeeded, interval_s=0.5)
+
+
+def wait_for_gateway(condition):
+    until("the gateway", condition, GATEWAY_FAULT_S, interval_s=0.2)
+
+
+def wait_passing(run, instances):
+    """Wait for the instances' own checks, which lookups do not show while a feature omits them."""
+    path = f"/v1/health/checks/{instances[0].service}"
+
+    def all_pass():
+        checks = succeed(run.site.primary.servers, "GET", path).json()
+        probed = [check for check in checks if check["Type"] in ("http", "tcp")]
+        failing = {check["ServiceID"] for check in probed if check["Status"] != "passing"}
+        return {each.id for each in instances} <= {check["ServiceID"] for check in probed} - failing
+
+    wait_for("the new instances to pass", all_pass, interval_s=0.2)
+
+
+@contextlib.contextmanager
+def adjusted(run, service, adjust):
+    """All instances register with a changed definition, as do those that start during the block."""
+
+    def register_all():
+        for instance in run.world.instances:
+            if instance.service == service:
+                instance.register()
+
+    adjustments = run.instance(service).adjustments
+    adjustments.append(adjust)
+    register_all()
+    yield
+    adjustments.remove(adjust)
+    register_all()
+
+
+def replace(run, instances, position=None, version=None):
     """Deploy a new instance, and then drain and stop the old one."""
-    position = run.random.randrange(len(instances)) if position is None else position
-    old, new = instances[position], instances[position].successor()
+    position = run.position if position is None else position
+    old = instances[position]
+    new = old.successor(version or run.version())
     with run.changing(PROBE_S, listed=[new]):
         new.start()
     instances[position] = new
-    with run.changing(WRITE_S, unlisted=[old]):
-        old.deregister()
-    if old.service in ("shop", "hello"):  # they exit after their own drain
-        old.process.wait(60)
-    old.kill()
+    retire(run, [old])
+
+
+def retire(run, instances):
+    with run.changing(WRITE_S, unlisted=instances):
+        for instance in instances:
+            instance.deregister()
+    for instance in instances:
+        if isinstance(instance, SelfRegistering):  # it exits after its own drain
+            instance.process.wait(60)
+        instance.kill()
 
 
 def replace_web(run, host):
@@ -148,10 +204,9 @@ def cut_off(run, host):
 
 @contextlib.contextmanager
 def without_agent(run, host):
-    """The block stops an agent. Its services keep serving, but leave the lookups."""
-    endpoints = [instance.endpoint for instance in host.instances]
+    """The block stops an agent. Its services keep serving, and all callers may omit them."""
+    run.world.truth.record([instance.endpoint for instance in host.instances], None, run.cause)
     with contextlib.ExitStack() as outage:
-        outage.enter_context(run.excusing(0, lambda mismatch: mismatch.endpoint in endpoints))
         outage.enter_context(unreachable(run, host.node))
         yield
         with run.changing(PROBE_S, listed=host.instances):

@@ -1,19 +1,27 @@
 """Lookups stay true through the events of a cluster's first years. README.md has the rules."""
 
 import contextlib
-import importlib
+import filecmp
+import math
+import os
 import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pytest
 
 from tests.support.harness import ROOT
 from tests.support.programs import require
 from tests.system.chaos import settings
-from tests.system.chaos.soak.lifecycle.events.upgrades import FINALIZATION, ROLLBACK, UPGRADE
-from tests.system.chaos.soak.lifecycle.schedule import EVENTS, PARTS, Schedule
+from tests.system.chaos.soak.lifecycle.events import upgrades
+from tests.system.chaos.soak.lifecycle.pairs import FEATURES, ROUNDS_PER_SEED, Pairs
+from tests.system.chaos.soak.lifecycle.schedule import (
+    EVENTS,
+    PARTS,
+    Schedule,
+    load_events_and_features,
+)
+from tests.system.chaos.soak.lifecycle.versions import VERSIONS
 from tests.system.chaos.soak.lifecycle.world import World
 
 pytestmark = [pytest.mark.long, pytest.mark.release, pytest.mark.downloads, pytest.mark.exclusive]
@@ -22,9 +30,9 @@ EARLY_EVENTS = 3  # before each step of the upgrade
 HOUR_S = 3600
 ACTIVITIES = ("HTTP lookups", "DNS lookups", "gateway lookups", "gateway requests")
 ACTIVITIES += ("requests for protected paths", "writes verified", "uses of revoked tokens")
+ACTIVITIES += ("resolver lookups", "C library lookups")
 
-for module in sorted(Path(__file__).with_name("events").glob("*.py")):
-    importlib.import_module(f"tests.system.chaos.soak.lifecycle.events.{module.stem}")
+load_events_and_features()
 
 
 @pytest.fixture
@@ -43,6 +51,34 @@ def world(site, control_plane):
         yield World(site, plane, cleanup)
 
 
+def selected_features():
+    names = os.environ.get("CHAOS_FEATURES", "").replace(",", " ").split() or list(FEATURES)
+    assert set(names) <= {*FEATURES, "none"}, f"CHAOS_FEATURES can have none or {list(FEATURES)}"
+    return [each for each in FEATURES.values() if each.name in names]
+
+
+def upgrade(schedule, events):
+    early = [event for event in events if event.early]
+    schedule.pairs.is_finalized = False
+    for step in (upgrades.UPGRADE, upgrades.ROLLBACK, upgrades.UPGRADE, upgrades.FINALIZATION):
+        schedule.run([*schedule.shuffled(early)[:EARLY_EVENTS], step])
+        schedule.world.verify()
+    schedule.pairs.is_finalized = True
+
+
+def whole_rounds(site, duration_s):
+    """Return how often every event runs, even if that exceeds the duration."""
+    if site.upgrades:
+        return 0
+    return ROUNDS_PER_SEED if duration_s >= HOUR_S else 1
+
+
+def run_round(schedule, events, deadline=math.inf):
+    schedule.world.kubernetes.renew_service_account_token()
+    schedule.run(schedule.shuffled(events), deadline)
+    schedule.world.verify()
+
+
 def test_lookups_stay_true(world, seed):
     site, duration_s = world.site, settings.duration_s()
     print(f"\nseed {seed}, {duration_s:.0f} seconds", flush=True)
@@ -50,27 +86,28 @@ def test_lookups_stay_true(world, seed):
     names = settings.selected_faults([*EVENTS, "upgrade"])
     possible = [event for event in EVENTS.values() if site.variant in event.variants]
     events = [event for event in possible if event.name in names]
-    early = [event for event in events if event.early]
+    # The previous release runs as the current one to show that the test finds its faults.
+    has_xds = not filecmp.cmp(site.programs["current"], site.programs["previous"], shallow=False)
     # The services are killed when the thread that has started them exits.
     with ThreadPoolExecutor(len(PARTS)) as pool:
-        schedule = Schedule(world, pool, seed)
+        schedule = Schedule(world, pool, seed, Pairs(selected_features(), seed))
         try:
-            for step in (UPGRADE, ROLLBACK, UPGRADE, FINALIZATION) if site.upgrades else ():
-                schedule.run([*schedule.shuffled(early)[:EARLY_EVENTS], step])
-                world.verify()
-            schedule.run(schedule.shuffled(events))
+            if site.upgrades:
+                upgrade(schedule, events)
+            world.applications.versions = VERSIONS
+            schedule.run([upgrades.FIRST_GRPC_CLIENT] * has_xds)
+            for _ in range(whole_rounds(site, duration_s)):
+                run_round(schedule, events)
             while events and time.monotonic() < deadline:
-                world.verify()
-                world.kubernetes.renew_service_account_token()
-                schedule.run(schedule.shuffled(events), deadline)
-            world.verify()
+                run_round(schedule, events, deadline)
             world.alarms.verify()
         finally:
             site.stop()
             for name, count in sorted(site.counts.items()):
                 print(f"{name}: {count}")
             print(schedule.table())
+            print(schedule.pairs.table(events))
     assert not site.problems, "\n".join(site.problems[:12])
-    assert [name for name in ACTIVITIES if not site.counts[name]] == []
+    activities = [*ACTIVITIES, *["gRPC lookups"] * has_xds]
+    assert [name for name in activities if not site.counts[name]] == []
     assert len(events) < len(possible) or site.counts["events that overlap another"]
-    assert duration_s < HOUR_S or [e.name for e in events if schedule.count(e.name) < 2] == []

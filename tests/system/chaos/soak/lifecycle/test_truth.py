@@ -2,10 +2,21 @@
 
 import pytest
 
-from tests.system.chaos.soak.lifecycle.truth import MARGIN_S, Cause, Endpoint, Truth, View, Wrong
+from tests.system.chaos.soak.lifecycle.truth import (
+    AGREEMENT_S,
+    MARGIN_S,
+    Cause,
+    Endpoint,
+    Omission,
+    Preference,
+    Truth,
+    View,
+    Wrong,
+)
 
-VIEW = View("DNS", "agent")
+VIEW, OTHER_VIEW = View("DNS", "agent"), View("HTTP", "server")
 WEB = Endpoint("dc1", "web", "192.0.2.1:80")
+LOCAL = WEB._replace(address="192.0.2.9:80")
 DELAY_S = 2
 LIMIT_S = DELAY_S + MARGIN_S
 
@@ -18,9 +29,9 @@ class Model:
         self.truth = Truth(self.problems.append, lambda: self.now)
         self.truth.record([WEB], True, self.cause, DELAY_S)
 
-    def look_up(self, now, addresses):
+    def look_up(self, now, addresses, view=VIEW):
         self.now = now
-        self.truth.observe(VIEW, WEB.dc, WEB.service, now, addresses)
+        self.truth.observe(view, WEB.dc, WEB.service, now, addresses)
 
 
 @pytest.fixture
@@ -70,3 +81,50 @@ def test_excuse_for_delays_does_not_cover_a_lost_instance(model):
     with model.truth.excuse(model.cause, lambda mismatch: mismatch.wrong is Wrong.LATE, 0):
         model.look_up(50, set())
     assert len(model.problems) == 1
+
+
+@pytest.mark.parametrize(("view", "is_omitted"), [(VIEW, True), (OTHER_VIEW, False)])
+def test_omission_applies_to_its_callers_until_it_ends(model, view, is_omitted):
+    omission = Omission({WEB[:2]}, lambda view, _: view == VIEW)
+    model.truth.omit(omission, True, model.cause, DELAY_S)
+    model.look_up(LIMIT_S + 1, {WEB.address}, view)
+    assert len(model.problems) == is_omitted
+    model.truth.omit(omission, False, model.cause, DELAY_S)
+    model.look_up(2 * LIMIT_S + 2, {WEB.address}, view)
+    assert len(model.problems) == is_omitted
+    model.look_up(2 * LIMIT_S + 3, set(), view)
+    assert len(model.problems) == is_omitted + 1
+
+
+@pytest.mark.parametrize(("local_serves", "right"), [(True, LOCAL), (False, WEB)])
+def test_preference_omits_only_while_a_preferred_instance_serves(model, local_serves, right):
+    preference = Preference({WEB[:2]}, lambda _, endpoint: endpoint == WEB, lambda _: [LOCAL])
+    model.truth.omit(preference, True, model.cause)
+    model.truth.record([LOCAL], local_serves, model.cause)
+    model.look_up(LIMIT_S + 1, {right.address})
+    assert model.problems == []
+    model.look_up(LIMIT_S + 2, {right.address} ^ {WEB.address})
+    assert [WEB.address in problem for problem in model.problems] == [True]
+
+
+@pytest.mark.parametrize(
+    ("other_result", "duration_s", "is_reported"),
+    [({WEB.address}, 60, False), (set(), AGREEMENT_S, False), (set(), AGREEMENT_S + 3, True)],
+)
+def test_callers_must_agree_where_both_results_are_allowed(
+    model, other_result, duration_s, is_reported
+):
+    model.truth.record([WEB], None, model.cause)
+    for now in range(1, int(duration_s) + 1):
+        model.look_up(now, {WEB.address})
+        model.look_up(now, other_result, OTHER_VIEW)
+    assert ["disagree" in problem for problem in model.problems] == [True] * is_reported
+
+
+def test_caller_with_an_excused_delay_need_not_agree(model):
+    model.truth.record([WEB], None, model.cause)
+    with model.truth.excuse(model.cause, lambda mismatch: mismatch.view == VIEW, 0):
+        for now in range(1, 60):
+            model.look_up(now, {WEB.address})
+            model.look_up(now, set(), OTHER_VIEW)
+    assert model.problems == []

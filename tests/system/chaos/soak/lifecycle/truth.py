@@ -7,17 +7,18 @@ import math
 import threading
 import time
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 MARGIN_S = 3.0  # added to every documented delay, because the whole site shares one machine
 GATEWAY_S = 1.5  # the updater's pauses and the reload
 GAP_S = 1.0  # a longer time without a lookup, as at a stopped node, is not measured
 FORGET_S = 600  # after this time, a stopped instance is treated like an unknown one
+AGREEMENT_S = 2.5 + MARGIN_S + GATEWAY_S  # how long two callers may differ without a fault
 
 
 class View(NamedTuple):
-    """A place where clients look up services. The protocol is HTTP, DNS or gateway."""
+    """A kind of caller, such as HTTP, DNS or gateway, and the node that it uses."""
 
     protocol: str
     node: str
@@ -50,6 +51,7 @@ class Cause:
     kind: str
     started: float = field(default_factory=time.monotonic)
     wrong_s: float = 0.0
+    services: set = field(default_factory=set)  # each (dc, service) that it has changed
 
 
 @dataclass
@@ -64,6 +66,47 @@ class Fact:
 
     def deadline(self, view):
         return self.since + self.delay_s + MARGIN_S + GATEWAY_S * (view.protocol == "gateway")
+
+
+def deciding(facts, view, decisive=False):
+    """Return the fact that decides, if one with the decisive value overrules the others."""
+    if found := [fact for fact in facts if fact.listed is decisive]:
+        return min(found, key=lambda fact: fact.deadline(view))
+    return max(facts, key=lambda fact: (fact.listed is None, fact.deadline(view)))
+
+
+class Omission:
+    """A feature hides serving instances from some callers: those with selects(view, endpoint)."""
+
+    def __init__(self, services, selects):
+        self.services, self.selects = services, selects  # each is (dc, service)
+        self.state, self.facts = Fact(True), {}  # Endpoint -> the state with its confirmations
+
+    def fact(self, _truth, view, endpoint):
+        if not self.selects(view, endpoint):
+            return None
+        if endpoint not in self.facts:
+            self.facts[endpoint] = replace(self.state, confirmed=set())
+        return self.facts[endpoint]
+
+
+class Preference(Omission):
+    """An omission that applies only while the caller gets one of preferred(endpoint) instead."""
+
+    def __init__(self, services, selects, preferred):
+        super().__init__(services, selects)
+        self.preferred = preferred
+
+    def fact(self, truth, view, endpoint):
+        own = super().fact(truth, view, endpoint)
+        if own is None or own.listed is not False:
+            return own
+        known = truth.facts[endpoint[:2]]
+        others = (each for each in self.preferred(endpoint) if each.address in known)
+        facts = [deciding(truth.reasons(view, each), view) for each in others]
+        other = deciding(facts, view, decisive=True) if facts else Fact(False)
+        inverse = replace(other, listed=None if other.listed is None else not other.listed)
+        return deciding([own, inverse], view, decisive=True)
 
 
 @dataclass
@@ -101,6 +144,14 @@ def describe(mismatch, fact, now, result):
     )
 
 
+class Opinion(NamedTuple):
+    """What a view returns for an endpoint that may be listed or not."""
+
+    listed: bool
+    since: float
+    last: float
+
+
 class Truth:
     def __init__(self, report, clock=time.monotonic):
         self.report, self.clock, self.mutex = report, clock, threading.Lock()
@@ -108,7 +159,9 @@ class Truth:
         self.views = collections.defaultdict(set)  # (dc, service) -> the views that look it up
         self.intervals = collections.defaultdict(dict)  # (view, dc, service) -> address -> Interval
         self.last_wrong = {}  # (view, dc, service) -> the time of a lookup
-        self.excuses = []
+        self.excuses, self.omissions = [], []
+        self.lag_s = collections.Counter()  # service -> the time that its thresholds add
+        self.opinions = collections.defaultdict(dict)  # Endpoint -> View -> Opinion
 
     def record(self, endpoints, listed, cause, delay_s=0.0):
         """Record that lookups should start or stop to list the endpoints within delay_s."""
@@ -116,10 +169,41 @@ class Truth:
             now = self.clock()
             for dc, service, address in endpoints:
                 facts = self.facts[dc, service]
-                facts[address] = Fact(listed, cause, now, delay_s)
+                facts[address] = Fact(listed, cause, now, delay_s + self.lag_s[service])
+                self.opinions.pop((dc, service, address), None)
+                if cause:
+                    cause.services.add((dc, service))
                 for old, fact in list(facts.items()):
                     if fact.listed is False and now - fact.since > FORGET_S:
                         del facts[old]
+
+    def omit(self, omission, is_omitted, cause, delay_s=0.0):
+        """Record that an omission starts or ends within delay_s. None allows both."""
+        with self.mutex:
+            now = self.clock()
+            listed = None if is_omitted is None else not is_omitted
+            omission.state, omission.facts = Fact(listed, cause, now, delay_s), {}
+            cause.services.update(omission.services)
+            # An ended omission still explains why a view is late.
+            self.omissions = [omission] + [
+                each
+                for each in self.omissions
+                if each is not omission
+                and not (each.state.listed and now - each.state.since > FORGET_S / 3)
+            ]
+
+    def reasons(self, view, endpoint):
+        """Return whether the endpoint serves, and then each feature's effect on this view."""
+        serving = self.facts[endpoint[:2]][endpoint.address]
+        if serving.listed is False and self.clock() > serving.deadline(view):
+            return [serving]
+        omissions = (each for each in self.omissions if endpoint[:2] in each.services)
+        return [serving, *filter(None, (each.fact(self, view, endpoint) for each in omissions))]
+
+    def _all_reasons(self, view, dc, service):
+        for address in self.facts[dc, service]:
+            endpoint = Endpoint(dc, service, address)
+            yield endpoint, self.reasons(view, endpoint)
 
     @contextlib.contextmanager
     def excuse(self, cause, applies, delay_s):
@@ -137,11 +221,11 @@ class Truth:
         """Judge a lookup that began at `started`. addresses is a set, or a failure's text."""
         with self.mutex:
             self.views[dc, service].add(view)
-            facts, intervals = self.facts[dc, service], self.intervals[view, dc, service]
+            intervals = self.intervals[view, dc, service]
             if isinstance(addresses, str):
                 wrong = {"": Fact(None)}
             else:
-                wrong = self._compare(view, facts, started, addresses)
+                wrong = self._compare(view, dc, service, started, addresses)
                 for address in intervals.keys() - wrong.keys():
                     intervals.pop(address).end(started)
             for address, fact in wrong.items():
@@ -158,23 +242,51 @@ class Truth:
                     interval.reported = True
                     self.report(describe(mismatch, fact, started, addresses))
 
-    @staticmethod
-    def _compare(view, facts, started, addresses):
-        wrong = {address: Fact(False) for address in addresses - facts.keys()}
-        for address, fact in facts.items():
-            if fact.listed is None or fact.since > started:
+    def _compare(self, view, dc, service, started, addresses):
+        wrong = {address: Fact(False) for address in addresses - self.facts[dc, service].keys()}
+        for endpoint, reasons in self._all_reasons(view, dc, service):
+            fact, is_listed = deciding(reasons, view), endpoint.address in addresses
+            if any(each.since > started for each in reasons):
                 continue
-            if fact.listed == (address in addresses):
-                fact.confirmed.add(view)
+            if fact.listed is None:
+                if all(each.listed for each in reasons[1:]):
+                    self._compare_callers(view, endpoint, is_listed, started)
+            elif fact.listed == is_listed:
+                for each in reasons:
+                    if each.listed is not None:
+                        each.confirmed.add(view)
             else:
-                wrong[address] = fact
+                wrong[endpoint.address] = fact
         return wrong
+
+    def _compare_callers(self, view, endpoint, is_listed, now):
+        """Both results are allowed, but all callers must have the same one."""
+        opinions = self.opinions[endpoint]
+        if self._excuse_for(Mismatch(view, endpoint, Wrong.LATE, now), now):
+            opinions.pop(view, None)
+            return
+        old = opinions.get(view)
+        is_same = old and old.listed == is_listed and now - old.last < AGREEMENT_S
+        own = opinions[view] = Opinion(is_listed, old.since if is_same else now, now)
+        for other_view, other in opinions.items():
+            shared_s = min(now, other.last) - max(own.since, other.since)
+            if other.listed != is_listed and shared_s > AGREEMENT_S:
+                self.report(
+                    f"callers disagree: {view.protocol} at {view.node} "
+                    f"{'lists' if is_listed else 'lacks'} {endpoint.address} of {endpoint.service},"
+                    f" unlike {other_view.protocol} at {other_view.node}"
+                )
+                opinions.clear()
+                return
+
+    def _excuse_for(self, mismatch, now):
+        return next((e for e in self.excuses if now <= e.until and e.applies(mismatch)), None)
 
     def _is_excused(self, mismatch, fact, interval, now):
         if now <= fact.deadline(mismatch.view):
             interval.cause = fact.cause
-        elif excuses := [e for e in self.excuses if now <= e.until and e.applies(mismatch)]:
-            interval.cause = excuses[0].cause
+        elif excuse := self._excuse_for(mismatch, now):
+            interval.cause = excuse.cause
         else:
             return False
         interval.last = now
@@ -186,17 +298,27 @@ class Truth:
             now = self.clock()
             return all(
                 view in fact.confirmed or now > fact.deadline(view)
-                for key, facts in self.facts.items()
-                for fact in facts.values()
-                if fact.cause is cause and fact.listed is not None
+                for key in cause.services
                 for view in self.views[key]
+                for _, reasons in self._all_reasons(view, *key)
+                for fact in reasons
+                if fact.cause is cause and fact.listed is not None
             )
 
     def is_steady(self, view, dc, service, since):
-        """Return whether a view has been right since then, about a service without changes."""
+        """Return whether a view has been right since then, and has had an unchanged instance list.
+
+        The list must not be empty.
+        """
         with self.mutex:
             last_wrong = self.last_wrong.get((view, dc, service), -math.inf)
-            return last_wrong + GAP_S < since and all(
-                view in fact.confirmed and fact.deadline(view) < since
-                for fact in self.facts[dc, service].values()
+            instances = [reasons for _, reasons in self._all_reasons(view, dc, service)]
+            return (
+                last_wrong + GAP_S < since
+                and any(deciding(reasons, view).listed for reasons in instances)
+                and all(
+                    view in fact.confirmed and fact.deadline(view) < since
+                    for reasons in instances
+                    for fact in reasons
+                )
             )

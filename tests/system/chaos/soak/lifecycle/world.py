@@ -23,6 +23,9 @@ class World:
         cleanup.callback(self.applications.close)
         self.kubernetes = Kubernetes(site, plane)
         cleanup.callback(self.kubernetes.close)
+        self.instance_at = {}  # Endpoint -> the last Instance that had it
+        self.lookup_splits = {}  # a service with a split -> whether the split applies to lookups
+        self.index(self.instances)
         for instance in self.instances:
             instance.start()
         wait_for("all instances to pass", self._all_pass)
@@ -37,12 +40,17 @@ class World:
             succeed([node], "GET", "/v1/acl/token/self", token=secret)
         self.writers = [Writer(site, dc, 0, secret) for dc in site.datacenters]
         self.tokens = Tokens(site, "web")
-        self.observers = Observers(site, self.truth, self.gateway)
+        self.observers = Observers(self)
+        cleanup.callback(self.observers.close)
+        cleanup.callback(site.stop)  # before the callers
         self.observers.start()
 
     @property
     def instances(self):
         return [*self.applications.instances, *self.kubernetes.pods]
+
+    def index(self, instances):
+        self.instance_at.update({instance.endpoint: instance for instance in instances})
 
     def _all_pass(self):
         wanted = [instance.endpoint[:2] for instance in self.instances]

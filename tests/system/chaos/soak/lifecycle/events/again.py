@@ -4,7 +4,7 @@ import contextlib
 import json
 
 from tests.system.chaos.soak.lifecycle import steps
-from tests.system.chaos.soak.lifecycle.applications import ApiInstance, Instance
+from tests.system.chaos.soak.lifecycle.applications import Instance
 from tests.system.chaos.soak.lifecycle.schedule import PARTS, event
 from tests.system.chaos.soak.lifecycle.steps import PROBE_S, WRITE_S
 from tests.system.chaos.soak.topology import succeed
@@ -15,16 +15,16 @@ KIND = "It happens again"
 @event(KIND, "hosts", "pay", early=True)
 def second_registration(run):
     """A registration with equal or changed content keeps the instance in lookups."""
-    instances = [steps.web_of(run.host()), run.random.choice(run.applications.pay)]
-    for changes in ({}, {"Tags": [f"v{run.random.randrange(100)}"]}):
+    instances = [run.instance("web"), run.instance("pay")]
+    for tags in ([], [f"build-{run.random.randrange(100)}"]):
         for instance in instances:
-            instance.register(**changes)
+            instance.register(Tags=[instance.tag, *tags])
         run.observe_for(2)
 
 
 @event(KIND, "hosts", "pay", early=True)
 def second_drain(run):
-    instances = [steps.web_of(run.host()), run.random.choice(run.applications.pay)]
+    instances = [run.instance("web"), run.instance("pay")]
 
     def set_maintenance(enable):
         for instance in instances:
@@ -54,6 +54,17 @@ def deployment_with_library(run):
     steps.replace(run, run.applications.hello)
 
 
+@event(KIND, "hosts", "shop", services=("cart", "shop"))
+def restarted_program(run):
+    """A program under `rollcall run` stops, and starts again on the same port."""
+    instances = [run.instance("cart"), run.instance("shop")]
+    steps.retire(run, instances)
+    with run.changing(WRITE_S + PROBE_S, listed=instances):
+        for instance in instances:
+            instance.start()
+    run.observe_for(PROBE_S)
+
+
 @contextlib.contextmanager
 def defined_in_file(run, host):
     """Add an instance of `api` with a reload, and remove it with another. Yield its file."""
@@ -78,17 +89,19 @@ def second_reload(run):
         run.observe_for(2)
 
 
-@event(KIND, "hosts", "pay")
+@event(KIND, "hosts", "pay", services=("pay",), excludes=("node_maintenance", "permissions"))
 def second_move(run):
     """An instance moves between the servers and the agent of its host."""
-    model, host = run.applications.pay[0], run.site.machines[run.choose(run.site.primary.agents)]
-    instance = ApiInstance(run.site, "pay", host, registry=model.registry, secret=model.secret)
+    model, host = run.instance("pay"), run.host(run.site.primary)
+    instance = model.successor(model.version)
+    instance.host = host
     with run.changing(PROBE_S, listed=[instance]):
         instance.start()
     for instance.registry in (host.node, model.registry, host.node):
         # The agent lists its own entry at once, and the servers' entry until they have the move.
         with run.excusing(0, lambda mismatch: mismatch.endpoint.address.endswith("twice")):
-            instance.register(Check=instance.definition()["Check"] | {"Status": "passing"})
+            checks = instance.definition()["Checks"]
+            instance.register(Checks=[check | {"Status": "passing"} for check in checks])
         run.observe_for(PROBE_S)
     with run.changing(WRITE_S, unlisted=[instance]):
         instance.deregister()
@@ -101,8 +114,9 @@ def second_restore(run):
     world, servers, path = run.world, run.site.primary.servers, run.site.directory / "saved.snap"
     with world.tokens.paused, world.writers[0].paused:  # a restore reverts tokens and keys
         run.site.operate(servers, "snapshot", "save", path)
+        run.meanwhile()
         for _ in range(2):
-            steps.replace_web(run, run.site.machines[run.choose(run.site.primary.agents)])
+            steps.replace_web(run, run.host(run.site.primary))
             steps.replace(run, run.applications.pay)
             steps.replace(run, world.kubernetes.pods)
             run.site.operate(servers, "snapshot", "restore", path)

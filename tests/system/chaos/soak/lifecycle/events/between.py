@@ -1,7 +1,7 @@
 """Something stands between."""
 
 from tests.system.chaos.soak.lifecycle import steps
-from tests.system.chaos.soak.lifecycle.schedule import event
+from tests.system.chaos.soak.lifecycle.schedule import PARTS, event
 from tests.system.chaos.soak.lifecycle.steps import AGENT_FAILOVER_S, FAILOVER_S, PROBE_S, WRITE_S
 from tests.system.chaos.soak.services import spawn
 
@@ -20,7 +20,7 @@ listen prefix
 """
 
 
-@event(KIND, "servers", "hosts", "pay", "hello", "orders")
+@event(KIND, *PARTS)
 def frozen_server_behind_balancer(run):
     """The heartbeats of `hello` must reach another server before their TTL expires.
 
@@ -46,6 +46,7 @@ def path_prefix(run):
         try:
             gateway.restart_updater(CONSUL_HTTP_ADDR=f"http://{balancer.address}/registry")
             steps.replace(run, run.applications.pay)
+            run.meanwhile()
             with run.excusing(FAILOVER_S, steps.behind_at_gateway(run)):
                 balancer.restart()
             steps.replace(run, run.applications.hello)
@@ -61,7 +62,7 @@ def stopped_pid_1(run):
 
 @event(KIND, "shop")
 def killed_pid_1(run):
-    instance = run.random.choice(run.applications.shop)
+    instance = run.instance("shop")
     with run.changing(PROBE_S, unlisted=[instance]):
         instance.kill()
     with run.changing(WRITE_S + PROBE_S, listed=[instance]):

@@ -5,7 +5,7 @@ import contextlib
 from tests.support import network
 from tests.system.chaos.soak.lifecycle import steps
 from tests.system.chaos.soak.lifecycle.events.again import defined_in_file
-from tests.system.chaos.soak.lifecycle.schedule import event
+from tests.system.chaos.soak.lifecycle.schedule import ON_HOSTS, event
 from tests.system.chaos.soak.lifecycle.steps import ADDRESS_S, PROBE_S, WRITE_S
 from tests.system.chaos.soak.topology import attempt, succeed
 from tests.system.client_agents.registrations import pretend_reboot
@@ -31,7 +31,7 @@ def new_interface(run):
             steps.restart(run, machine.node)
 
 
-@event(KIND, "hosts")
+@event(KIND, "hosts", services=ON_HOSTS)
 def new_address(run):
     host = run.host()
     old, number = host.address, int(host.address.removeprefix(network.SUBNET))
@@ -47,7 +47,7 @@ def new_address(run):
         )
 
 
-@event(KIND, "hosts")
+@event(KIND, "hosts", services=ON_HOSTS)
 def reboot(run):
     host = run.host()
     with steps.unreachable(run, host.node):
@@ -63,6 +63,7 @@ def wrong_server_clock(run):
     name = machine.node.name
     with run.alarm(machine.dc, "clock_offset", name, "RollcallClockOffset") as reported:
         machine.clocks.shift(wall_s=run.random.choice((45, 7200)))
+        run.meanwhile()
         reported()
         machine.clocks.shift(wall_s=0)
 
@@ -95,6 +96,7 @@ def full_server_disk(run):
         steps.disk_limited(machine, free_kib=64 << 10),
     ):
         reported()
+        run.meanwhile()
 
 
 @event(KIND, "hosts")

@@ -14,7 +14,7 @@ def misspelled_route(run):
     instances, protection = run.applications.pay, run.choose(MISSPELLINGS, str)
     with run.alarm(run.site.primary, "route_rejected", "pay", "RollcallProblem") as reported:
         for instance in instances:
-            instance.call("register", instance.definition(protection))
+            instance.register(**instance.definition(protection))
         reported()
         for instance in instances:
             instance.register()

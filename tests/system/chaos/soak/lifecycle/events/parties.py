@@ -1,7 +1,8 @@
 """Two parties act."""
 
+import copy
+
 from tests.system.chaos.soak.lifecycle import steps
-from tests.system.chaos.soak.lifecycle.applications import SelfRegistering
 from tests.system.chaos.soak.lifecycle.schedule import event
 from tests.system.chaos.soak.lifecycle.steps import PROBE_S, REPAIR_S, WRITE_S
 from tests.system.chaos.soak.topology import succeed
@@ -17,7 +18,7 @@ def deregister(dc, node, instance_id):
 @event(KIND, "pay")
 def two_operators(run):
     """The instance stays drained until both operators have ended their maintenance."""
-    instance, servers = run.random.choice(run.applications.pay), run.site.primary.servers
+    instance, servers = run.instance("pay"), run.site.primary.servers
     first, second = instance.secret, run.applications.create_secret("pay")
 
     def set_maintenance(secret, enable):
@@ -44,18 +45,19 @@ def cleanup_job_and_agent(run):
 
 @event(KIND, "orders")
 def cleanup_job_and_sync(run):
-    pod = run.random.choice(run.world.kubernetes.pods)
+    pod = run.instance("orders")
     with run.changing(REPAIR_S, listed=[pod]):
-        deregister(run.site.primary, "k8s-test", f"shop.orders.{pod.name}")
+        pod.deregistrations += 1
+        deregister(run.site.primary, "k8s-test", pod.id)
     run.observe_for(REPAIR_S)
 
 
 @event(KIND, "shop")
 def old_and_new_process(run):
     """The old command exits after the new one has registered the same port."""
-    instances, position = run.applications.shop, run.random.randrange(2)
+    instances, position = run.applications.shop, run.position
     old = instances[position]
-    instances[position] = SelfRegistering(run.site, "shop", old.host, old.port, env=old.env)
+    instances[position] = copy.copy(old)
     instances[position].start()
     run.observe_for(steps.FAILOVER_S)  # a server may be failing while the new command registers
     old.deregister()

@@ -21,18 +21,18 @@ def assert_rolled_back(run, node):
         assert isinstance(found, str) or found == {each.endpoint.address for each in stable}
 
 
-@event(KIND, "servers", "hosts", "gateway", "pay")
+@event(KIND, "servers", "hosts", "gateway", "pay", services=("web",), excludes=("permissions",))
 def rollback_of_a_split_for_lookups(run):
     """An agent misses the rollback, and returns with the old split after a change of the leader."""
     site, dc = run.site, run.site.primary
-    host = site.machines[run.choose(dc.agents)]
+    host = run.host(dc)
 
     def split(*arguments):
         site.operate(dc.servers, "routes", "split", *arguments)
 
     for instance in run.applications.pay:
         instance.register(Tags=["stable"])
-    canary = run.applications.pay[0].successor()
+    canary = run.applications.pay[0].successor(run.version())
     try:
         with run.changing(PROBE_S, listed=[canary]):
             canary.launch()

@@ -3,10 +3,10 @@
 import shutil
 
 from tests.system.chaos.soak.lifecycle import steps
-from tests.system.chaos.soak.lifecycle.applications import REMOVAL_S
+from tests.system.chaos.soak.lifecycle.applications import REMOVAL_S, Instance
 from tests.system.chaos.soak.lifecycle.production import empty
-from tests.system.chaos.soak.lifecycle.schedule import event
-from tests.system.chaos.soak.lifecycle.steps import PROBE_S
+from tests.system.chaos.soak.lifecycle.schedule import ON_HOSTS, event
+from tests.system.chaos.soak.lifecycle.steps import PROBE_S, WRITE_S
 from tests.system.chaos.soak.topology import succeed
 
 KIND = "Something returns"
@@ -21,7 +21,7 @@ def restore_disk(node, image):
 
 @event(KIND, "hosts", "pay", early=True)
 def crashed_service(run):
-    instances = [steps.web_of(run.host()), run.random.choice(run.applications.pay)]
+    instances = [run.instance("web"), run.instance("pay")]
     with run.changing(PROBE_S, unlisted=instances):
         for instance in instances:
             instance.kill()
@@ -33,7 +33,7 @@ def crashed_service(run):
 @event(KIND, "pay")
 def slowly_restarting_service(run):
     """It registers shortly before its predecessor's removal is due, and listens after that."""
-    instance = run.random.choice(run.applications.pay)
+    instance = run.instance("pay")
     with run.changing(PROBE_S, unlisted=[instance]):
         instance.kill()
     run.observe_for(REMOVAL_S - 15)
@@ -43,7 +43,25 @@ def slowly_restarting_service(run):
         instance.launch()
 
 
-@event(KIND, "hosts")
+@event(KIND, "hosts", "shop", services=("cart", "shop"))
+def reused_port(run):
+    """Another program gets the port of a killed one, which returns later."""
+    instances = [run.instance("cart"), run.instance("shop")]
+    with run.changing(PROBE_S, unlisted=instances):
+        for instance in instances:
+            instance.kill()
+    run.observe_for(PROBE_S)  # callers that already omit the instances do not show the failure
+    others = [Instance(run.site, "other", each.host, each.port) for each in instances]
+    for other in others:
+        other.start()
+    run.observe_for(2 * PROBE_S)
+    with run.changing(WRITE_S + PROBE_S, listed=instances):
+        for other, instance in zip(others, instances, strict=True):
+            other.kill()
+            instance.start()
+
+
+@event(KIND, "hosts", services=ON_HOSTS)
 def removed_host(run):
     """An operator removes a host that is only cut off. Its services do not register again."""
     host = run.host()
@@ -64,6 +82,7 @@ def lost_server(run):
         path = f"/v1/operator/raft/peer?address={node.server_address}"
         succeed(others, "DELETE", path)
         reported()
+        run.meanwhile()
         succeed(others, "PUT", f"/v1/agent/force-leave/{node.name}")
         steps.start_node(node)
     run.site.wait_safe_to_restart(node)
@@ -99,7 +118,7 @@ def empty_server_disk(run):
     run.site.wait_safe_to_restart(node)
 
 
-@event(KIND, "hosts")
+@event(KIND, "hosts", services=ON_HOSTS)
 def old_host_image(run):
     """The agent's old data has an instance that has stopped, and lacks its successor."""
     host, image = run.host(), run.site.directory / "host-image"

@@ -4,15 +4,18 @@ import contextlib
 import itertools
 import re
 import subprocess
+import time
 
 from tests.support.harness import until
 from tests.system.chaos.soak.faults import links_cut
 from tests.system.chaos.soak.lifecycle import steps
 from tests.system.chaos.soak.lifecycle.gateway import NAME
-from tests.system.chaos.soak.lifecycle.schedule import event
-from tests.system.chaos.soak.lifecycle.steps import FAILOVER_S, RECONNECT_S
+from tests.system.chaos.soak.lifecycle.schedule import ON_HOSTS, event
+from tests.system.chaos.soak.lifecycle.steps import FAILOVER_S, PROBE_S, RECONNECT_S
 
 KIND = "One part stops"
+DEFAULT_INTERVAL_S = 10  # the usual interval of a check
+RESTART_S, START_LIMIT, START_LIMIT_S = 0.1, 5, 10  # systemd's defaults
 
 
 def active_ports(prefix, port):
@@ -83,6 +86,7 @@ def frozen_updater(run):
         steps.frozen(run.world.gateway.updater),
     ):
         steps.replace(run, run.applications.hello)
+        run.meanwhile()
         reported()
 
 
@@ -98,7 +102,48 @@ def frozen_sync(run):
         reported()
 
 
+@event(KIND, "hosts", "pay")
+def hung_service(run):
+    """The processes accept connections, and do not respond."""
+    instances = [run.instance("web"), run.instance("pay")]
+    with contextlib.ExitStack() as hanging:
+        with run.changing(PROBE_S, unlisted=instances):
+            for instance in instances:
+                hanging.enter_context(steps.frozen(instance.process))
+        run.observe_for(PROBE_S)
+        with run.changing(PROBE_S, listed=instances):
+            hanging.close()
+
+
 @event(KIND, "hosts")
+def failing_dependency(run):
+    """Each health request ends the process, and a supervisor restarts it within systemd's limit."""
+    model = run.instance("web")
+    instance, delay_s = model.successor(model.version), 2 * DEFAULT_INTERVAL_S
+    check = instance.definition()["Checks"][0] | {"Interval": f"{DEFAULT_INTERVAL_S}s"}
+    with run.changing(delay_s, listed=[instance]):
+        instance.launch()
+        instance.register(Checks=[check | {"SuccessBeforePassing": 1}])
+    starts, end = [], time.monotonic() + 1.5 * DEFAULT_INTERVAL_S
+    with run.changing(delay_s, listed=[instance]):
+        instance.marker("crash").touch()
+        while time.monotonic() < end:
+            run.observe_for(RESTART_S)
+            if instance.process.poll() is not None:
+                starts.append(time.monotonic())
+                instance.process = instance.spawn()
+        instance.marker("crash").unlink()
+        run.observe_for(RESTART_S)
+        if instance.process.poll() is not None:
+            instance.launch()
+    steps.retire(run, [instance])
+    assert starts, "no probe has reached the process"
+    bursts = zip(starts, starts[START_LIMIT:], strict=False)
+    if any(last - first < START_LIMIT_S for first, last in bursts):
+        run.site.report(f"probes have crashed {instance.id} {len(starts)} times, so it stays down")
+
+
+@event(KIND, "hosts", services=ON_HOSTS)
 def crashed_agent(run):
     host = run.host()
     with (
@@ -120,5 +165,6 @@ def separated_datacenters(run):
         run.excusing(FAILOVER_S, lambda each: steps.is_remote(each) and steps.is_delayed(each)),
         links_cut(site, itertools.product(*(dc.servers for dc in site.datacenters))),
     ):
+        run.meanwhile()
         for reported in (in_primary, in_secondary, replication):
             reported()

@@ -1,7 +1,10 @@
 """The procedures of docs/guides/upgrades.md. Each happens at a fixed place in the schedule."""
 
+import json
+
 from tests.support.releases import FINALIZE, STATUS
 from tests.system.chaos.soak.lifecycle import steps
+from tests.system.chaos.soak.lifecycle.callers.grpc_client import XDS_PORT
 from tests.system.chaos.soak.lifecycle.schedule import PARTS, Event
 from tests.system.chaos.soak.lifecycle.truth import Wrong
 from tests.system.chaos.soak.topology import succeed
@@ -40,6 +43,16 @@ def finalization(run):
         succeed(dc.servers, "POST", FINALIZE)
 
 
+def first_grpc_client(run):
+    """The previous release has no xDS, so this follows the finalization."""
+    for node in run.site.primary.servers:
+        settings = json.dumps({"ports": {"xds": XDS_PORT}})
+        (run.site.machines[node].config_dir / "xds.json").write_text(settings)
+        steps.restart(run, node)
+    run.world.observers.start_grpc_client()
+
+
 RESTARTED = frozenset({"servers", "hosts", "gateway", "orders"})
 UPGRADE, ROLLBACK = (Event(step, "Upgrade", RESTARTED, True) for step in (upgrade, rollback))
 FINALIZATION = Event(finalization, "Upgrade", PARTS, True)
+FIRST_GRPC_CLIENT = Event(first_grpc_client, "Upgrade", PARTS, False, services=("none",))
