@@ -15,6 +15,7 @@ default_ca=x
 database=index
 new_certs_dir=.
 rand_serial=yes
+unique_subject=no
 default_md=sha256
 policy=p
 x509_extensions=e

@@ -137,12 +137,15 @@ class LifecycleSite(Site):
 
     def wait_safe_to_restart(self, node):
         """Run the guide's command for a server. A client agent can restart at any time."""
+
+        def is_settled():
+            done = self.command([node], "ready", "-settled")
+            if done.returncode != 0:
+                raise OSError(done.stdout + done.stderr)  # a timeout reports the last reason
+            return True
+
         if node in self.servers:
-            wait_for(
-                f"{node.name} to be settled",
-                lambda: self.command([node], "ready", "-settled").returncode == 0,
-                interval_s=0.5,
-            )
+            wait_for(f"{node.name} to be settled", is_settled, interval_s=0.5)
 
 
 class OwnCaSite(LifecycleSite):
