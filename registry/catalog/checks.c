@@ -2,6 +2,7 @@
  * and sessions. */
 #include "registry/catalog/commands.h"
 #include "registry/catalog/continuity/saved_ttl.h"
+#include "registry/catalog/departed.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/process_owner.h"
@@ -199,6 +200,7 @@ void catalog_drop_check(struct reg *r, struct slice node, struct slice id)
     struct reg_check check;
     if (rows_keep_check(r, node, id, &record, &check)) {
         saved_ttl_delete(r, &check);
+        departed_note_check(r, &check);
         checks_write(r, (struct check_change){.before = &check});
     }
     buf_fini(&record);

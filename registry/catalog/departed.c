@@ -10,8 +10,10 @@
 
 #include "base/hash.h"
 #include "registry/catalog/catalog_private.h"
+#include "registry/catalog/maintenance.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/write/addresses.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/core/log_clock.h"
 #include "registry/core/state.h"
 #include "registry/gc/expiring_rows.h"
@@ -21,6 +23,10 @@
 #define MARK_REFRESH_NS ((int64_t)3600 * 1000000000)
 
 static const struct expiring_set departed_set = {"departed", DEPARTED_MAX, DEPARTED_RETENTION_NS};
+static const struct expiring_set departed_checks = {"departed-check", DEPARTED_MAX,
+                                                    DEPARTED_RETENTION_NS};
+
+enum { FEATURE_DEREGISTERED_CHECKS = 15 };
 
 /* ---- keys ---- */
 
@@ -30,7 +36,10 @@ static struct slice mark_key(struct key *k, struct slice id)
 }
 
 /* Returns false if @address is not an IP address. */
-static bool tombstone_key(struct key *k, struct slice id, struct slice address)
+static bool tombstone_key(struct key *k,
+                          const struct expiring_set *set,
+                          struct slice id,
+                          struct slice address)
 {
     uint8_t ip[IP_MAX];
     struct key canonical;
@@ -39,7 +48,7 @@ static bool tombstone_key(struct key *k, struct slice id, struct slice address)
         return false;
     }
     addresses_prefix(&canonical, true, ip, n);
-    (void)expiring_key(k, &departed_set, id, key_slice(&canonical)); /* the caller has @k */
+    (void)expiring_key(k, set, id, key_slice(&canonical)); /* the caller has @k */
     return true;
 }
 
@@ -125,9 +134,32 @@ void departed_note(struct reg *r, const struct reg_service *s)
         return;
     }
     const struct slice id = shared_id_plain(s->id, s->address);
-    if (tombstone_key(&tombstone, id, s->address) &&
+    if (tombstone_key(&tombstone, &departed_set, id, s->address) &&
         !expiring_find(r->tx, mark_key(&mark, id), &unused)) {
         departed_put(r, key_slice(&tombstone));
+    }
+}
+
+/* A check with the ID "service:web" needs no tombstone, because that ID names its instance. */
+static bool has_default_id(const struct reg_check *check, const struct reg_service *instance)
+{
+    const struct slice prefix = SLICE_LIT("service:");
+    const struct slice id = shared_id_plain(check->check_id, instance->address);
+    return slice_starts(id, prefix) &&
+           slice_eq(slice_from(id, prefix.len), shared_id_plain(instance->id, instance->address));
+}
+
+void departed_note_check(struct reg *r, const struct reg_check *check)
+{
+    struct key key;
+    struct reg_service instance;
+    if (r->feature_version >= FEATURE_DEREGISTERED_CHECKS && check->service_id.len > 0 &&
+        !reg_is_maintenance(check) &&
+        rows_find_service(r, check->node, check->service_id, &instance) &&
+        instance.origin == REG_ORIGIN_CLUSTER && !has_default_id(check, &instance) &&
+        tombstone_key(&key, &departed_checks, shared_id_plain(check->check_id, instance.address),
+                      instance.address)) {
+        expiring_put(r, &departed_checks, key_slice(&key), slice_of(NULL, 0));
     }
 }
 
@@ -150,7 +182,7 @@ void departed_note_replaced(struct reg *r, const struct reg_service *s, bool by_
     if (by_registrar) { /* first, so that this registration does not override the tombstone */
         departed_put(r, mark_key(&k, id));
     }
-    if (tombstone_key(&k, id, s->address)) {
+    if (tombstone_key(&k, &departed_set, id, s->address)) {
         departed_put(r, key_slice(&k));
     }
 }
@@ -165,6 +197,9 @@ void departed_expire(struct reg *r)
         memory_clear(&r->catalog->departed);
     }
     expiring_collect(r, &departed_set, DEPARTED_EXPIRED_AT_ONCE);
+    if (r->feature_version >= FEATURE_DEREGISTERED_CHECKS) {
+        expiring_collect(r, &departed_checks, DEPARTED_EXPIRED_AT_ONCE);
+    }
 }
 
 bool departed_has(struct reg *r, struct tx *tx, struct slice address, struct slice id)
@@ -172,7 +207,7 @@ bool departed_has(struct reg *r, struct tx *tx, struct slice address, struct sli
     struct key k;
     struct expiring_row tombstone;
     struct expiring_row mark;
-    if (!tombstone_key(&k, id, address) || !departed_holds(r, tx, key_slice(&k))) {
+    if (!tombstone_key(&k, &departed_set, id, address) || !departed_holds(r, tx, key_slice(&k))) {
         return false;
     }
     (void)expiring_find(tx, key_slice(&k), &tombstone); /* sequence 0 if it is only in memory */
@@ -180,4 +215,16 @@ bool departed_has(struct reg *r, struct tx *tx, struct slice address, struct sli
         return tombstone.sequence > mark.sequence;
     }
     return !memory_has(&r->catalog->departed, key_slice(&k));
+}
+
+bool departed_has_check(struct tx *tx,
+                        struct slice address,
+                        struct slice check_id,
+                        struct slice service_id)
+{
+    struct key k;
+    struct expiring_row unused;
+    return tombstone_key(&k, &departed_checks, check_id, address) &&
+           expiring_find(tx, key_slice(&k), &unused) &&
+           !expiring_find(tx, mark_key(&k, service_id), &unused);
 }

@@ -11,6 +11,9 @@
  *   own. It overrides earlier tombstones of that ID, because the registrar's host may have one.
  *   While the mark exists, only the replacement of a unique ID writes a tombstone.
  *
+ * A removed check of such an instance leaves a tombstone too, because different instances can use
+ * one check ID. These are a separate set, so that they evict no others.
+ *
  * From FEATURE_DEREGISTERED_IDS on, the records are part of the replicated state. A record expires
  * DEPARTED_RETENTION_NS after it was last written, by the log clock. Beyond DEPARTED_MAX records
  * the oldest is evicted. Snapshots do not contain the records, and a restore leaves them unchanged.
@@ -48,6 +51,8 @@ struct departed {
 /* Writes a tombstone for @s, which is being removed, if it is cluster-owned and has an IP address.
  * Writer thread, within an entry. */
 void departed_note(struct reg *r, const struct reg_service *s);
+/* Likewise for the check @check of such an instance, which must still be stored. */
+void departed_note_check(struct reg *r, const struct reg_check *check);
 /* Writes a registrar mark for @id. Writer thread, within an entry. */
 void departed_note_registrar(struct reg *r, struct slice id);
 /* Writes a tombstone for @s, which a registration with a unique ID has replaced. It takes
@@ -58,5 +63,11 @@ void departed_expire(struct reg *r);
 /* Returns true if the host at @address has a tombstone for @id that no registrar mark overrides.
  * Any thread, in its own transaction @tx. */
 bool departed_has(struct reg *r, struct tx *tx, struct slice address, struct slice id);
+/* Returns true if the host at @address has a tombstone for @check_id. A registrar mark for
+ * @service_id, the instance that has such a check now, overrides it. */
+bool departed_has_check(struct tx *tx,
+                        struct slice address,
+                        struct slice check_id,
+                        struct slice service_id);
 
 #endif

@@ -143,6 +143,18 @@ bool reg_owned_departed(const struct reg_reader *reader, struct slice address, s
     return departed_has(reader->reg, reader->tx, address, id);
 }
 
+bool reg_owned_check_departed(struct reg_reader *reader,
+                              struct slice address,
+                              struct slice id,
+                              const struct reg_check *other)
+{
+    struct reg_service instance;
+    return other->service_id.len > 0 &&
+           departed_has_check(reader->tx, address, id, other->service_id) &&
+           reg_service_find(reader, other->node, other->service_id, &instance) &&
+           instance.origin == REG_ORIGIN_CLUSTER;
+}
+
 /* ---- Lookups by address and node ---- */
 
 void reg_owned_at(struct reg_reader *reader, struct reg_iter *it, struct slice address)

@@ -79,6 +79,12 @@ void reg_owned_displaced_names(struct reg_reader *reader,
 
 /* Returns true if the host at @address has recently deregistered @id (departed.h). */
 bool reg_owned_departed(const struct reg_reader *reader, struct slice address, struct slice id);
+/* Returns true if the host at @address has recently had a check @id, and therefore does not mean
+ * @other, a check of another cluster-owned instance with that ID. */
+bool reg_owned_check_departed(struct reg_reader *reader,
+                              struct slice address,
+                              struct slice id,
+                              const struct reg_check *other);
 
 /* Begins an iteration over the instances of every origin at the IP address @address. Continue with
  * reg_instances_next(). */

@@ -9,10 +9,9 @@
  *
  * Rule 4 does not apply to checks. Without cluster ownership, only the agent's node is searched.
  *
- * The store does not record deregistered check IDs, so rule 2 cannot detect a late request for a
- * check. If the caller's address has its own instance with the check's service ID, a default ID
- * such as "service:web" therefore skips rules 3 and 5, and any removal skips rule 5. Rule 3 applies
- * to other IDs, because a check without a suffix has no other ID. */
+ * The store does not record the removal of a check with a default ID such as "service:web", and
+ * below feature version 15 that of any check. If the caller's address has its own instance with the
+ * check's service ID, a default ID therefore skips rules 3 and 5, and any removal skips rule 5. */
 #include "api/agent/resolver/resolver.h"
 
 #include "registry/acl.h"
@@ -225,7 +224,7 @@ static bool resolver_sole_check(struct reg_reader *reader,
     return count == 1 && (!caller->removes_check || !resolver_has_own(reader, caller, *service_id));
 }
 
-/* The store records deregistered service IDs, so rule 2 needs the instance of a matching check. */
+/* Rule 2 applies to the check's ID, and to the ID of the instance of a matching check. */
 enum target_match resolver_find_check(struct reg_reader *reader,
                                       const struct resolver_caller *caller,
                                       struct slice id,
@@ -241,9 +240,11 @@ enum target_match resolver_find_check(struct reg_reader *reader,
     } else if (!resolver_sole_check(reader, caller, id, out, &service_id)) {
         return TARGET_MISSING;
     }
-    const bool means_own = resolver_was_deregistered(reader, caller, service_id) ||
-                           (caller->cluster_owned && resolver_is_default_id(id, service_id) &&
-                            resolver_has_own(reader, caller, service_id));
+    const bool means_own =
+        caller->cluster_owned &&
+        (resolver_was_deregistered(reader, caller, service_id) ||
+         reg_owned_check_departed(reader, caller->address, id, out) ||
+         (resolver_is_default_id(id, service_id) && resolver_has_own(reader, caller, service_id)));
     return means_own ? TARGET_MISSING : TARGET_OTHER_HOST;
 }
 

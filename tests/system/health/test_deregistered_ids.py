@@ -1,5 +1,7 @@
 """A repeated deregistration never removes the instance of another host that uses the same ID."""
 
+import pytest
+
 from tests.support.harness import until
 
 FIRST, SECOND = "10.0.0.8", "10.0.0.7"
@@ -140,6 +142,55 @@ def test_a_default_check_id_never_selects_the_check_of_another_host(server):
         assert [check["Status"] for check in node.get("/v1/health/checks/web")] == ["critical"]
         assert [heartbeat(other), heartbeat("10.0.0.9")] == [200, 200]
         register_with_check(node, removed, "web", {"TTL": "1h"})
+
+
+def send_heartbeat(node, host):
+    return node.request("PUT", "/v1/agent/check/pass/ttl", headers={"X-Forwarded-For": host}).status
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("removal", ["instance", "check", "replaced check"])
+@pytest.mark.parametrize("removed", [FIRST, SECOND])
+@pytest.mark.parametrize("shares_service_id", [False, True])
+def test_a_late_heartbeat_for_a_custom_check_id_reaches_no_other_host(
+    server, removal, removed, shares_service_id
+):
+    def send(path, host, body=None):
+        node.put(f"/v1/agent/{path}", body, headers={"X-Forwarded-For": host})
+
+    def instance(host, **fields):
+        service_id = "web" if shares_service_id else f"web-{host}"
+        return {"Name": "web", "ID": service_id, "Address": host, "Port": 80, **fields}
+
+    def statuses():
+        return sorted(check["Status"] for check in node.get("/v1/health/checks/web"))
+
+    node, check = server(), {"CheckID": "ttl", "TTL": "1h"}
+    for host in FIRST, SECOND:
+        send("service/register", host, instance(host, Check=check))
+    if removal == "instance":
+        send(f"service/deregister/{instance(removed)['ID']}", removed)
+    elif removal == "check":
+        send("check/deregister/ttl", removed)
+    else:
+        send("service/register?replace-existing-checks", removed, instance(removed))
+    node.restart()
+    assert [send_heartbeat(node, removed), deregister_check(node, removed, "ttl")] == [404, 404]
+    assert statuses() == ["critical"]
+
+    send("service/register", removed, instance(removed, Check=check))
+    assert send_heartbeat(node, removed) == 200
+    assert statuses() == ["critical", "passing"]
+
+
+@pytest.mark.parametrize("address", [FIRST, ""])
+def test_a_host_can_use_its_former_check_id_for_another_address(server, address):
+    node, check = server(), {"CheckID": "ttl", "TTL": "1h"}
+    register_with_check(node, SECOND, "web", check)
+    assert deregister(node, SECOND) == 200
+    body = {"Name": "db", "Address": address, "Port": 80, "Check": check}
+    node.put("/v1/agent/service/register", body, headers={"X-Forwarded-For": SECOND})
+    assert send_heartbeat(node, SECOND) == 200
 
 
 def test_an_alias_does_not_follow_another_host_after_its_target_is_deregistered(server):
