@@ -2,6 +2,7 @@
 
 #include "api/endpoints/common.h"
 #include "api/endpoints/ownership.h"
+#include "base/hash.h"
 #include "registry/query/visibility.h"
 
 bool listing_is_by_host(struct api_req *r)
@@ -23,6 +24,7 @@ void listing_begin(struct api_req *r, struct listing *listing)
     listing->host = listing_is_by_host(r) ? api_client(r) : slice_of(NULL, 0);
     listing->node = handler_node(r);
     listing->skips_own = false;
+    listing->keys = (struct hash_map){0};
     listing->has_receivers = listing->host.len == 0 && reg_received_any(r->reader);
     reg_received_begin(r->reader, &listing->received, handler_node(r));
     if (listing->host.len > 0) {
@@ -90,6 +92,13 @@ void listing_end(struct listing *listing)
 {
     reg_received_end(&listing->received);
     reg_iter_end(&listing->it);
+    hash_map_fini(&listing->keys);
+}
+
+bool listing_claim_key(struct listing *listing, struct slice id)
+{
+    return !listing->skips_own || hash_map_put(&listing->keys, hash64(HASH64_INIT, id), 0) ||
+           listing->keys.failed;
 }
 
 struct slice listing_id(const struct listing *listing, struct slice id)

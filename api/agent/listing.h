@@ -9,15 +9,17 @@
 #define API_AGENT_LISTING_H_
 
 #include "api/http/endpoint.h"
+#include "base/hash_map.h"
 #include "registry/catalog/continuity/receiver.h"
 
 struct listing {
     struct reg_iter it;
     struct reg_received received;
-    bool has_receivers; /* some instance of the cluster may have one */
-    bool skips_own;     /* only received instances are left; the caller may set it */
-    struct slice node;  /* this agent's */
-    struct slice host;  /* the client host whose instances are listed; empty: this agent's node */
+    struct hash_map keys; /* of the received instances or checks in the response */
+    bool has_receivers;   /* some instance of the cluster may have one */
+    bool skips_own;       /* only received instances are left; the caller may set it */
+    struct slice node;    /* this agent's */
+    struct slice host;    /* the client host whose instances are listed; empty: this agent's node */
 };
 
 /* Returns true if the caller is a client host that has lists of its own. */
@@ -33,6 +35,10 @@ void listing_end(struct listing *listing);
 
 /* Returns true if @check is on this agent's node, but another server lists its instance. */
 bool listing_omits_check(const struct listing *listing, const struct reg_check *check);
+
+/* Returns false if the response already has the key @id. Instances that this server has received
+ * can be on different servers, where they and their checks can have equal IDs. */
+bool listing_claim_key(struct listing *listing, struct slice id);
 
 /* Returns the stored @id of an instance or check in the form that the list shows. */
 struct slice listing_id(const struct listing *listing, struct slice id);

@@ -43,7 +43,8 @@ void agent_services_render(struct api_req *r, struct buf *out)
     listing_begin(r, &listing);
     while (listing_next(&listing, &service)) {
         service.id = listing_id(&listing, service.id);
-        if (filter == NULL || filter_match(filter, &service)) {
+        if ((filter == NULL || filter_match(filter, &service)) &&
+            listing_claim_key(&listing, service.id)) {
             json_key_slice(&j, service.id);
             render_agent_service(&j, handler_datacenter(r), &service, slice_of(NULL, 0));
         }
@@ -112,7 +113,7 @@ struct check_list {
 
 /* Writes the checks of @it, and ends it. Returns true if ACLs have hidden a check. */
 static bool agent_checks_write(struct api_req *r,
-                               const struct listing *listing,
+                               struct listing *listing,
                                struct reg_iter *it,
                                struct json *j)
 {
@@ -135,7 +136,8 @@ static bool agent_checks_write(struct api_req *r,
         live_checks_apply(r, &list->live, &check);
         check.check_id = listing_id(listing, check.check_id);
         check.service_id = listing_id(listing, check.service_id);
-        if (list->filter == NULL || filter_match(list->filter, &check)) {
+        if ((list->filter == NULL || filter_match(list->filter, &check)) &&
+            listing_claim_key(listing, check.check_id)) {
             json_key_slice(j, check.check_id);
             render_check(j, &check, true);
         }

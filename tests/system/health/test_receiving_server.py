@@ -1,5 +1,7 @@
 """A client can use the server that received its registration as if the instance had moved."""
 
+import json
+
 import pytest
 
 from tests.support.harness import until
@@ -35,6 +37,20 @@ def test_only_the_latest_receiver_lists_the_instance(cluster):
         register(node, "web", probed(servers[0]))
         until("one server's lists", lambda node=node: listing_servers() == [[node], [node]])
         assert owner_of(node, "web") == servers[0].name
+
+
+def test_received_instances_with_equal_ids_repeat_no_key(cluster):
+    *owners, receiver = cluster()
+    for number, owner in enumerate(owners, 1):
+        check = {**probed(owner), "CheckID": "port"}
+        body = {"Name": "web", "Address": f"127.0.8.{number}", "Check": check}
+        for node in owner, receiver:
+            node.put("/v1/agent/service/register", body)
+    instances = receiver.get("/v1/catalog/service/web?consistent")
+    assert {instance["Node"] for instance in instances} == {owner.name for owner in owners}
+    for path, key in ("services", "web"), ("checks", "port"):
+        text = receiver.request("GET", f"/v1/agent/{path}").text
+        assert [name for name, _ in json.loads(text, object_pairs_hook=list)] == [key]
 
 
 def test_a_session_that_needs_the_receiving_server_moves_the_instance(cluster):
