@@ -188,6 +188,7 @@ static void register_write_instance(struct reg *r, const struct reg_register *c)
         instance.node = before.node; /* the name can differ in case */
         owner_keep_service(r, &before, &instance);
         catalog_write_instance(r, (struct instance_change){.before = &before, .after = &instance});
+        warmup_note_process(r, &before, &instance);
     } else {
         instance.create_index = rejoin_take_index(r, &instance);
         catalog_write_instance(r, (struct instance_change){.after = &instance});

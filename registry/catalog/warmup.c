@@ -11,6 +11,7 @@
 
 #include "base/codec.h"
 #include "base/duration.h"
+#include "base/net/owner_stamp.h"
 #include "registry/catalog/catalog_private.h"
 #include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
@@ -136,6 +137,34 @@ void warmup_note(struct reg *r, struct slice node, struct slice id)
         buf_put_bytes(&r->catalog->warming, node);
         buf_put_bytes(&r->catalog->warming, id);
         stored_must(buf_ok(&r->catalog->warming) ? 0 : E_NOMEM, "list of instances");
+    }
+}
+
+/* Returns the part of the owner's stamp that identifies a process. It is empty if no process owns
+ * @s. The time before that part can change while the process runs. */
+static struct slice warmup_process_of(const struct reg_service *s)
+{
+    const struct slice stamp = reg_map_value(s->meta, OWNER_STAMP_KEY);
+    const char *dash = stamp.len > 0 ? memchr(stamp.p, '-', stamp.len) : NULL;
+    return dash == NULL || slice_is(stamp, OWNER_RELEASED_STAMP)
+               ? slice_of(NULL, 0)
+               : slice_from(stamp, (size_t)(dash - stamp.p));
+}
+
+void warmup_note_process(struct reg *r,
+                         const struct reg_service *before,
+                         const struct reg_service *after)
+{
+    enum { FEATURE_PROCESS_WARMUP = 15 };
+    if (r->feature_version < FEATURE_PROCESS_WARMUP || r->cache != NULL ||
+        r->command_type != REG_CMD_REGISTER || reg_warmup_ns(after) == 0) {
+        return;
+    }
+    const struct slice old_process = warmup_process_of(before);
+    const struct slice new_process = warmup_process_of(after);
+    if (old_process.len > 0 && new_process.len > 0 && !slice_eq(old_process, new_process)) {
+        warming_drop(r, after->node, after->id);
+        warmup_note(r, after->node, after->id);
     }
 }
 

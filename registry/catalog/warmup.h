@@ -2,9 +2,10 @@
  *
  * An instance that registers with metadata "warmup" (a duration, such as 60s) has one of
  * WARMUP_STEPS parts of its weight from when its own checks pass, then two, and so on; after that
- * time all of it. It begins anew when a check has failed and passes again. Steps are made by log
- * entries and count by the clock of the log, so all servers tell the same, and each is a change of
- * the service. An instance that moves to another server goes on there. */
+ * time all of it. It begins anew when a check has failed and passes again, and when a new process
+ * takes the instance over. Steps are made by log entries and count by the clock of the log, so all
+ * servers tell the same, and each is a change of the service. An instance that moves to another
+ * server goes on there. */
 #ifndef REGISTRY_WARMUP_H_
 #define REGISTRY_WARMUP_H_
 
@@ -33,6 +34,10 @@ void warmup_load(struct reg *r, struct tx *tx);
 /* The instance @id on @node may begin to pass, or cease to: its checks have changed, or it is new.
  */
 void warmup_note(struct reg *r, struct slice node, struct slice id);
+/* Starts the warm-up again if a registration hands the instance @before to a new process. */
+void warmup_note_process(struct reg *r,
+                         const struct reg_service *before,
+                         const struct reg_service *after);
 /* The instance @id has moved from one node to another. */
 void warmup_follow(struct reg *r, struct slice from, struct slice to, struct slice id);
 /* Stores the step that a server reported, in the cache of a client agent. WARMUP_STEPS removes the

@@ -107,6 +107,33 @@ def test_picks_follow_each_step_of_a_warm_up(server, client_agent, connect, tmp_
         pass_time(leader, {leader: clocks}, 721)
 
 
+@pytest.mark.parametrize("path", ["server", "agent"])
+def test_new_process_warms_up_although_no_check_has_failed(
+    server, client_agent, connect, tmp_path, path
+):
+    def start_process():
+        connect(node).register(name=b"web", address=b"127.0.0.1", port=80, warmup_ms=3_600_000)
+
+    def entry():
+        (found,) = leader.get("/v1/health/service/web?passing&balance")
+        return found
+
+    def percent():
+        return entry().get("WarmupPercent", 100)
+
+    clocks = Clocks(tmp_path)
+    leader = server(env=clocks.env)
+    node = leader if path == "server" else client_agent(leader)
+    start_process()
+    until("the instance", lambda: leader.get("/v1/health/service/web?passing"))
+    pass_time(leader, {leader: clocks}, 721)
+    until("the second step", lambda: percent() == 40)
+    meta = entry()["Service"]["Meta"]
+    start_process()
+    until("the takeover", lambda: entry()["Service"]["Meta"] != meta)
+    assert percent() == 20
+
+
 def test_large_list_follows_a_warm_up(server, connect, tmp_path):
     """A server renders only the changed parts of such a list again."""
     clocks = Clocks(tmp_path)
