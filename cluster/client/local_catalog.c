@@ -146,6 +146,7 @@ static void catalog_apply_record(struct local_node *node, const struct reg_updat
     }
     local_bytes_set(&entry->remote, local_buf_content(&record));
     entry->seen_removed = item->removed;
+    entry->removed_offline = entry->record.len == 0 && (entry->removed_offline || !node->has_view);
     buf_fini(&record);
     local_mark_queued(node, entry);
 }

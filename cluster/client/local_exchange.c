@@ -8,6 +8,7 @@
 
 #include "base/log/log.h"
 #include "base/log/problems.h"
+#include "base/net/owner_stamp.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/query/members.h"
 
@@ -302,6 +303,17 @@ static bool exchange_ends_drain(const struct local_node *node, const struct loca
     return reg_is_drain(&remote);
 }
 
+/* Returns true if the servers must save an operator's maintenance of the removed service @entry. A
+ * program with a stamp stays registered during maintenance, but could not see any that began while
+ * the agent was disconnected. */
+static bool exchange_saves_maintenance(const struct local_node *node,
+                                       const struct local_entry *entry)
+{
+    return entry->removed_offline && entry->remote.len > 0 &&
+           reg_feature_version(node->options.store) >= FEATURE_DRAIN_YIELDS &&
+           reg_map_value(local_service_of(entry->remote).meta, OWNER_STAMP_KEY).len > 0;
+}
+
 static void exchange_encode(struct local_node *node,
                             struct local_entry *entry,
                             enum local_action action,
@@ -312,7 +324,10 @@ static void exchange_encode(struct local_node *node,
     if (entry->key.kind == LOCAL_SERVICE && action == LOCAL_REGISTER) {
         exchange_encode_service(node, entry, out);
     } else if (entry->key.kind == LOCAL_SERVICE) {
-        reg_command_deregister(out, &(struct reg_deregister){.node = name, .service_id = id});
+        reg_command_deregister(
+            out, &(struct reg_deregister){.node = name,
+                                          .service_id = id,
+                                          .only_drain = exchange_saves_maintenance(node, entry)});
     } else if (action == LOCAL_DEREGISTER) {
         reg_command_deregister(
             out, &(struct reg_deregister){
@@ -513,6 +528,7 @@ static void exchange_settle(struct local_node *node, struct local_entry *entry)
     }
     entry->pending = false;
     entry->status_pending = false;
+    entry->removed_offline = false;
     if (entry->logged) {
         problem_clear(CONDITION_REGISTRATION_REJECTED, entry->key.id);
     }

@@ -121,6 +121,9 @@ void apply_deregister(struct reg *r, const struct reg_deregister *c, struct reg_
         struct reg_service instance;
         out->ok = rows_find_service(r, c->node, c->service_id, &instance) &&
                   !deregister_is_outdated(r, c, &instance);
+        if (out->ok && c->only_drain) { /* of its maintenance, only a drain ends */
+            rejoin_save_maintenance(r, c->node, c->service_id);
+        }
         if (out->ok) {
             catalog_drop_service(r, c->node, c->service_id);
         }

@@ -1,7 +1,7 @@
 /* The state is three sets of expiring rows, so that many instances cannot evict a maintenance:
  *
  *     node ID, service ID -> u64 CreateIndex, u64 fingerprint
- *     node ID, check ID   -> a maintenance check that was removed with its node
+ *     node ID, check ID   -> a maintenance check that was removed with its node, or offline
  *     node ID, check ID   -> a maintenance check that the catalog API deleted with its instance */
 #include "registry/catalog/rejoin.h"
 
@@ -199,17 +199,36 @@ static void rejoin_each_maintenance_id(
 }
 
 static void rejoin_save_check(struct reg *r,
-                              struct slice node_name,
-                              struct slice id,
-                              struct slice service_id)
+                              const struct expiring_set *set,
+                              const struct reg_check *check)
 {
     struct reg_node node;
+    struct rejoin_scan scan = {.r = r};
+    (void)rejoin_visit_check(&scan, check); /* no scan continues */
+    stored_must(rows_find_node(r, check->node, &node) ? 0 : E_CORRUPT, "node of a check");
+    rejoin_write(&scan, set, node.id);
+}
+
+static void rejoin_save_deleted(struct reg *r,
+                                struct slice node,
+                                struct slice id,
+                                struct slice service_id)
+{
     struct reg_check check;
-    if (rows_find_check(r, node_name, id, &check) && slice_eq(check.service_id, service_id)) {
-        struct rejoin_scan scan = {.r = r};
-        (void)rejoin_visit_check(&scan, &check); /* no scan continues */
-        stored_must(rows_find_node(r, node_name, &node) ? 0 : E_CORRUPT, "node of a check");
-        rejoin_write(&scan, &rejoin_deleted, node.id);
+    if (rows_find_check(r, node, id, &check) && slice_eq(check.service_id, service_id)) {
+        rejoin_save_check(r, &rejoin_deleted, &check);
+    }
+}
+
+static void rejoin_save_unseen(struct reg *r,
+                               struct slice node,
+                               struct slice id,
+                               struct slice service_id)
+{
+    struct reg_check check;
+    if (rows_find_check(r, node, id, &check) && slice_eq(check.service_id, service_id) &&
+        reg_is_operator_maintenance(&check)) {
+        rejoin_save_check(r, &rejoin_checks, &check);
     }
 }
 
@@ -246,7 +265,14 @@ void rejoin_save_instance(struct reg *r, struct slice node, struct slice service
     if (r->feature_version >= FEATURE_CONDITIONAL_REMOVALS && service_id.len > 0 &&
         rows_find_service(r, node, service_id, &service) && rejoin_is_from_agent(&service) &&
         handover_is_client_node(r, node)) {
-        rejoin_each_maintenance_id(r, node, service_id, rejoin_save_check);
+        rejoin_each_maintenance_id(r, node, service_id, rejoin_save_deleted);
+    }
+}
+
+void rejoin_save_maintenance(struct reg *r, struct slice node, struct slice service_id)
+{
+    if (r->feature_version >= FEATURE_DRAIN_YIELDS && handover_is_client_node(r, node)) {
+        rejoin_each_maintenance_id(r, node, service_id, rejoin_save_unseen);
     }
 }
 

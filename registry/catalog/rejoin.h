@@ -13,6 +13,9 @@ void rejoin_save(struct reg *r, const struct reg_node *node);
 /* Saves the maintenance of an instance before the catalog API deletes it. Only the agent knows
  * whether the deletion is final, so the maintenance returns only with REG_REG_KEPT_BY_AGENT. */
 void rejoin_save_instance(struct reg *r, struct slice node, struct slice service_id);
+/* Saves an operator's maintenance of an instance that was deregistered at its agent while that was
+ * disconnected. The next registration at the agent restores it. From FEATURE_DRAIN_YIELDS on. */
+void rejoin_save_maintenance(struct reg *r, struct slice node, struct slice service_id);
 /* Returns true if @service was removed with its node, and its saved state awaits the agent. */
 bool rejoin_awaits(struct reg *r, const struct reg_service *service);
 /* Returns the CreateIndex for the new instance @service, and deletes the saved one. That applies

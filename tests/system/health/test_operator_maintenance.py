@@ -262,6 +262,42 @@ def test_end_of_a_drain_at_a_disconnected_agent_keeps_maintenance(network):
     assert instance.reasons() == [REASON]
 
 
+@pytest.mark.parametrize("restart", ["before the reconnect", "after the reconnect"])
+def test_stop_at_a_disconnected_agent_keeps_maintenance(network, restart):
+    server = network.server()
+    client = network.client_agent(server)
+    site = Site([server, server], client)
+    starts = by_command, as_period, as_timed_period
+    instances = [Instance(site, "client") for _ in starts]
+    without_maintenance = Instance(site, "client")
+    everything = [*instances, without_maintenance]
+    without_maintenance.switch("true", DRAIN)
+    site.settle()
+    network.isolate(client)
+    wait_connected(client, connected=False)
+    for start, instance in zip(starts, instances, strict=True):
+        start(instance)
+    begin_drain(site, everything)
+    for instance in everything:
+        client.put(f"/v1/agent/service/deregister/{instance.id}")
+    if restart == "before the reconnect":
+        register_again(site, everything)
+    network.heal()
+    site.settle()
+    if restart == "after the reconnect":
+        assert not any(instance.checks() for instance in everything)
+        register_again(site, everything)
+        site.settle()
+    assert [instance.reasons() for instance in everything] == [[REASON]] * len(starts) + [[]]
+
+    for instance in everything:  # a connected agent's deregistration still ends it
+        client.put(f"/v1/agent/service/deregister/{instance.id}")
+    site.settle()
+    register_again(site, everything)
+    site.settle()
+    assert not any(instance.reasons() for instance in everything)
+
+
 def test_stopped_instance_in_maintenance_causes_no_writes(server):
     node = server(config=CONFIG)
     instance = Instance(Site([node, node], None), "owned")
