@@ -2,6 +2,7 @@
 #include "cluster/protocol.h"
 
 #include "base/version.h"
+#include "registry/cache/update.h"
 #include "registry/codec.h"
 
 /* No error code is this large. The limit keeps a received number within an int. */
@@ -97,3 +98,16 @@ ITEM_CODEC(agent_result,
            BOOL(changed),
            U64(index),
            BYTES(text));
+
+bool agent_update_needs_receipt(const struct reg_update *update)
+{
+    enum { FEATURE_RECEIPTS = 15 };
+    struct reg_update_item item;
+    struct rd items = rd_of(update->items);
+    while (update->rules >= FEATURE_RECEIPTS && reg_update_next(&items, &item)) {
+        if (item.type == REG_ITEM_OTHER && item.extra.type == REG_EXTRA_MARKS) {
+            return true;
+        }
+    }
+    return false;
+}

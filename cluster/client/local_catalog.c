@@ -34,6 +34,7 @@ void local_node_connect(struct local_node *node, const uint8_t cluster[AGENT_CLU
 void local_node_disconnect(struct local_node *node)
 {
     local_exchange_abandon(node);
+    local_receipt_abandon(node);
     node->connected = false;
     node->has_view = false;
     node->ready = false;
@@ -219,6 +220,7 @@ void local_node_on_update(struct local_node *node, const struct reg_update *upda
     if (!node->has_view || catalog_shows_failure(node)) {
         node->view.reachable_index = update->store_index;
     }
+    local_receipt_on_update(node, update);
     node->has_view = true;
     node->view.index = update->store_index;
     node->view.epoch.restored_index = update->restored_index;

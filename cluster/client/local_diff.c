@@ -76,8 +76,12 @@ static enum local_action diff_missing_entry(const struct local_entry *entry,
     const bool observed = entry->seen_removed && synced && !view->expects_unsaved && !node_lost &&
                           !diff_expects_late_definition(entry) &&
                           diff_conditional_mark(entry, view) <= entry->synced_index;
-    return observed || local_diff_is_marked(entry, view, REG_MARK_DEREGISTERED) ? LOCAL_FORGET
-                                                                                : LOCAL_REGISTER;
+    if (!observed && !local_diff_is_marked(entry, view, REG_MARK_DEREGISTERED)) {
+        return LOCAL_REGISTER;
+    }
+    const uint64_t conditional = diff_conditional_mark(entry, view);
+    const bool is_unverified = view->unverified_index != 0 && conditional >= view->unverified_index;
+    return is_unverified ? LOCAL_AWAIT_RECEIPT : LOCAL_FORGET;
 }
 
 static enum local_action diff_service(const struct local_entry *entry)

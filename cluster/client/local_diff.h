@@ -4,6 +4,7 @@
  *     absent    absent, or it has another owner                      none
  *     absent    registered by an agent or a file                     deregister
  *     present   absent, with evidence of a deregistration            forget (remote deregistration)
+ *     present   absent, with a conditional mark that is unverified   await the receipt
  *     present   absent otherwise                                     register
  *     present   another status, and ours is unacknowledged           send the status
  *     present   maintenance with another reason or expiry            adopt the reason and expiry
@@ -27,6 +28,7 @@ enum local_action {
     LOCAL_DEREGISTER,
     LOCAL_SEND_STATUS,
     LOCAL_FORGET,
+    LOCAL_AWAIT_RECEIPT,
     LOCAL_ADOPT_TAGS,
     LOCAL_ADOPT_MAINTENANCE,
     LOCAL_ADOPT_STATUS
@@ -38,6 +40,8 @@ struct local_view {
     uint64_t index;
     /* The agent has been connected, and its node alive, for all changes after this index. */
     uint64_t reachable_index;
+    /* The server has yet to verify that for the changes from this index on. 0: there are none. */
+    uint64_t unverified_index;
     /* The last process may have sent a deregistration that it could not save. */
     bool expects_unsaved;
     struct hash_map marks[REG_MARK_ACTIONS]; /* the index of each, by reg_mark.entry */

@@ -408,7 +408,8 @@ static struct local_entry *exchange_blocking_service(const struct local_node *no
     const enum local_action next = local_diff_entry(service, &node->view);
     /* A new definition that the servers reject must not stop the checks of the old one. */
     const bool rejected = next == LOCAL_REGISTER && service->logged && service->remote.len > 0;
-    const bool busy = next == LOCAL_REGISTER || next == LOCAL_DEREGISTER || next == LOCAL_FORGET;
+    const bool busy = next == LOCAL_REGISTER || next == LOCAL_DEREGISTER || next == LOCAL_FORGET ||
+                      next == LOCAL_AWAIT_RECEIPT;
     return busy && !rejected ? service : NULL;
 }
 
@@ -547,6 +548,11 @@ static void exchange_compare(struct local_node *node, struct local_entry *entry)
     exchange_confirm(node, entry);
     const enum local_action action = local_diff_entry(entry, &node->view);
     local_mark_unsynced(node, entry, action != LOCAL_NONE);
+    if (action == LOCAL_AWAIT_RECEIPT) {
+        local_records_hide(node, entry);
+        list_push(&node->unverified, &entry->queued);
+        return;
+    }
     local_records_set_rejected(node, entry,
                                action == LOCAL_REGISTER && (entry->logged || entry->rejected));
     if (action == LOCAL_NONE) {

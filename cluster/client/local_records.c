@@ -138,6 +138,15 @@ void local_records_restore_period(struct local_node *node, const struct local_en
     }
 }
 
+static void records_note_adoption(struct local_node *node, const struct local_entry *entry)
+{
+    const uint64_t known = entry->remote.len > 0
+                               ? entry->remote_modify_index
+                               : local_diff_mark(entry, &node->view, REG_MARK_DEREGISTERED);
+    const uint64_t index = MAX(known, 1);
+    node->adopted_index = node->adopted_index == 0 ? index : MIN(node->adopted_index, index);
+}
+
 static void records_update_cache(struct local_node *node, struct local_entry *entry)
 {
     struct errmsg why;
@@ -156,11 +165,15 @@ static void records_update_cache(struct local_node *node, struct local_entry *en
     } else if (present && entry->remote.len > 0) {
         records_adopt_indexes(node, entry);
     }
-    const uint64_t known = entry->remote.len > 0
-                               ? entry->remote_modify_index
-                               : local_diff_mark(entry, &node->view, REG_MARK_DEREGISTERED);
-    const uint64_t index = MAX(known, 1);
-    node->adopted_index = node->adopted_index == 0 ? index : MIN(node->adopted_index, index);
+    records_note_adoption(node, entry);
+}
+
+void local_records_hide(struct local_node *node, struct local_entry *entry)
+{
+    if (!entry->rejected) {
+        local_records_set_rejected(node, entry, true);
+        records_note_adoption(node, entry);
+    }
 }
 
 void local_records_replace(struct local_node *node, struct local_entry *entry, struct slice record)

@@ -132,12 +132,13 @@ def test_undo_and_deregistration_make_a_cleanup_final(leader, agent):
 
 
 @pytest.mark.ci
-def test_paused_agent_undoes_the_catalog_api(leader, agent):
+@pytest.mark.parametrize("seconds", [2, 5.5])
+def test_paused_agent_undoes_the_catalog_api(leader, agent, seconds):
     start(agent)
     populate(agent)
     agent.signal(signal.SIGSTOP)
     deregister_all(leader, agent)
-    time.sleep(5.5)  # the length of the pause; the updates wait in the agent's socket
+    time.sleep(seconds)  # the length of the pause; the updates wait in the agent's socket
     agent.signal(signal.SIGCONT)
     assert_only_the_console_was_final(leader, agent)
 
@@ -150,6 +151,19 @@ def test_connected_agent_obeys_the_catalog_api(leader, agent):
     agent.stop()
     start(agent)
     assert set(services(leader, agent)) == set(agent.get("/v1/agent/services")) == {"other"}
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("old", ["agent", "server"])
+def test_catalog_api_is_obeyed_without_receipts(server, client_agent, previous_binary, old):
+    leader = server(start=False)
+    agent = client_agent(leader, start=False)
+    (agent if old == "agent" else leader).binary = str(previous_binary)
+    leader.start()
+    start(agent)
+    populate(agent)
+    deregister_all(leader, agent)
+    until("the removals", lambda: set(agent.get("/v1/agent/checks")) == {"service:other"})
 
 
 @pytest.mark.ci
@@ -418,7 +432,23 @@ def test_drain_that_cannot_be_saved_applies_and_is_saved_later(leader, agent):
     assert set(services(leader, agent)) == {"other"}
 
 
-# This test is last, because it leaves the network namespace of the shared server.
+# These tests are last, because they leave the network namespace of the shared server.
+@pytest.mark.ci
+def test_deregistration_during_a_short_outage_is_not_final(network):
+    leader = network.server()
+    agent = network.client_agent(leader)
+    for seconds in 0, 0.3, 1, 2:
+        populate(agent)
+        network.cut(leader, agent)
+        deregister_all(leader, agent)
+        time.sleep(seconds)  # the connection outlasts the outage
+        network.heal()
+        assert_only_the_console_was_final(leader, agent)
+    populate(agent)
+    deregister_all(leader, agent)
+    until("the removals", lambda: set(agent.get("/v1/agent/services")) == {"other"})
+
+
 @pytest.mark.ci
 def test_deregistration_before_the_node_fails_is_not_final(network):
     leader = network.server()

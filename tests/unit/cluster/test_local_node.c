@@ -316,6 +316,27 @@ static void the_catalog_api_is_not_final_for_a_failed_node_that_is_still_connect
     assert_int_equal(host_port(&host, &host.cache, "a"), 0);
 }
 
+static void the_catalog_api_is_final_only_after_a_prompt_receipt(void **state)
+{
+    (void)state;
+    enum { DELAYED, DISCONNECTED, PROMPT };
+    register_service("a", 1);
+    for (int outcome = DELAYED; outcome <= PROMPT; outcome++) {
+        catalog_deregister(&host, "a", false);
+        host_update(&host);
+        assert_int_equal(host_port(&host, &host.cache, "a"), 1);
+        assert_true(host.done == NULL);
+        host.delays_updates = outcome == DELAYED;
+        if (outcome == DISCONNECTED) {
+            host_disconnect(&host);
+            host_connect(&host);
+        }
+        host_run(&host);
+        assert_int_equal(host_port(&host, &catalog.store, "a"), outcome != PROMPT);
+        assert_int_equal(host_port(&host, &host.cache, "a"), outcome != PROMPT);
+    }
+}
+
 static void a_full_disk_separates_a_deregistration_from_a_registration(void **state)
 {
     (void)state;
@@ -443,6 +464,7 @@ int main(void)
         TEST(the_local_state_has_a_limit),
         TEST(without_marks_only_an_observed_removal_deletes),
         TEST(the_catalog_api_is_not_final_for_a_failed_node_that_is_still_connected),
+        TEST(the_catalog_api_is_final_only_after_a_prompt_receipt),
         TEST(a_full_disk_separates_a_deregistration_from_a_registration),
         TEST(a_deregistered_definition_is_kept_for_a_day),
         TEST(an_outage_does_not_shorten_the_undo_period),
