@@ -3,7 +3,11 @@
  * The batches of one agent run one at a time. Each batch first passes the read barrier, so that a
  * lagging follower does not accept a deleted token. A command can depend on an earlier one, as a
  * result depends on the registration of its check. If vetting does not accept a command while
- * others are in flight, the batch therefore waits for them and vets that command again. */
+ * others are in flight, the batch therefore waits for them and vets that command again.
+ *
+ * A command does not outlast a stall or a change of the leader in the proposer's queue. The agent
+ * may have moved to another server by then, and the command would undo its newer ones. An agent
+ * that has stayed gets E_NOTLEADER, and sends its current state again. */
 #include "cluster/server/listener_private.h"
 
 #include "base/log/log.h"
@@ -110,7 +114,10 @@ static void proposals_submit(struct proposed_command *command)
     command->proposal.reply =
         (struct reg_reply){.to = &listener->replies, .done = proposals_on_reply};
     list_init(&command->proposal.reply.link);
-    const int rc = proposer->propose(proposer, &command->proposal);
+    command->proposal.term = reg_proposer_status(proposer).term;
+    atomic_store(&command->proposal.perishable, true);
+    const int rc =
+        command->proposal.term == 0 ? E_NOTLEADER : proposer->propose(proposer, &command->proposal);
     if (rc == E_TOOBIG) {
         proposals_reject(command, E_INVAL, "The registration is too large");
     } else if (rc != 0) {

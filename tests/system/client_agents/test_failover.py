@@ -1,5 +1,6 @@
 """A client agent finds another server when its own fails. `pytest -s` prints the times."""
 
+import contextlib
 import signal
 import time
 
@@ -12,6 +13,10 @@ pytestmark = [pytest.mark.long, pytest.mark.parallel(3)]
 
 def stats(agent):
     return agent.get("/v1/agent/self")["Stats"]["rollcall"]
+
+
+def node_id(node):
+    return node.get("/v1/agent/self")["Config"]["NodeID"]
 
 
 def server_of(agent, servers):
@@ -85,6 +90,36 @@ def test_agent_leaves_a_server_without_a_leader(network):
         if node is not own:
             network.cut(own, node)
     await_move(agent, [own], "its server's isolation")
+
+
+def test_former_server_does_not_commit_an_outdated_registration(network):
+    servers = network.cluster(config={"performance": {"rpc_hold_timeout": "60s"}})
+    agent = network.client_agent(servers)
+    own = server_of(agent, servers)
+    while (leader := servers.leader()) is not own:
+        leader.call("POST", f"/v1/operator/raft/transfer-leader?id={node_id(own)}")
+        until("another leader", lambda old=leader: servers.leader() is not old)
+    own.put("/v1/kv/ready", "1")
+    other, third = servers.followers()
+
+    # While the leader's lease lasts, the registration queues behind a write that cannot commit.
+    with contextlib.closing(own.connect()) as writer:
+        network.drop(own, other)
+        network.drop(own, third)
+        writer.request("PUT", "/v1/kv/uncommitted", b"1")
+        agent.put("/v1/agent/service/register", {"Name": "web"})
+        network.cut(own, other)
+        network.cut(own, third)
+        await_move(agent, [own], "a partition")
+    path = "/v1/catalog/service/web?consistent"
+    until("the registration", lambda: other.get(path))
+    agent.put("/v1/agent/service/deregister/web")
+    until("the deregistration", lambda: not other.get(path))
+    index = other.request("GET", path).headers["X-Consul-Index"]
+
+    network.heal()
+    until("a write behind the queue", lambda: own.request("PUT", "/v1/kv/last", "1").status == 200)
+    assert other.request("GET", path).headers["X-Consul-Index"] == index
 
 
 def test_agent_returns_with_its_link_and_logs_little(network):
