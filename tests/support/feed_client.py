@@ -24,6 +24,8 @@ class Subscriber:
     With server=None it is not connected yet. A nonzero index resumes the feed after that index.
     """
 
+    timeout_s = TIMEOUT_S  # for the connection, and for each line
+
     def __init__(self, server, query, receive_buffer=None, token=None, index=0):
         self.query, self.receive_buffer, self.token = query, receive_buffer, token
         self.items, self.index, self.resets = {}, index, 0
@@ -43,7 +45,7 @@ class Subscriber:
                 socket.SOL_SOCKET, socket.SO_RCVBUF, self.receive_buffer
             )
             self.connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 4000)
-        self.connection.sock.settimeout(TIMEOUT_S)
+        self.connection.sock.settimeout(self.timeout_s)
         self.connection.sock.connect((server.host, server.http_port))
         resume = f"&from={self.index}" if self.index else ""
         headers = {"X-Consul-Token": self.token} if self.token else {}

@@ -1,6 +1,7 @@
 """The cluster of a chaos test, and functions that control and observe its servers."""
 
 import http.client
+import itertools
 import json
 import os
 import shutil
@@ -11,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from tests.support.harness import Cluster, Server, until
+from tests.support.harness import Cluster, Server, client_options, until
 from tests.support.network import Network
 from tests.support.ports import free_subnet
 from tests.support.shims import compile_shim
@@ -23,8 +24,18 @@ CONFIG = {
     "session_ttl_min": "1s",
     "ports": {"http": HTTP_PORT, "dns": 8600, "server": 8300},
 }
+# A slow restart must not remove an agent's node, which would look like a deregistration.
+AGENT_CONFIG = {"ports": CONFIG["ports"], "leave_on_terminate": False}
 CONNECTION_ERRORS = (OSError, http.client.HTTPException)
-TRANSIENT_ERRORS = (b"No cluster leader", b"leadership lost", b"raft is already shutdown")
+TRANSIENT_ERRORS = (
+    b"No cluster leader",
+    b"leadership lost",
+    b"raft is already shutdown",
+    # Only client agents return these.
+    b"No known Consul servers",
+    b"The connection to the server was lost",
+    b"The agent is shutting down",
+)
 SHUTDOWN_LIMIT_S = 30
 
 
@@ -34,12 +45,17 @@ class Deployment:
     network: Network | None  # None: the servers have loopback addresses, and no link can be cut
     directory: Path
     shims: dict
+    agents: list = field(default_factory=list)  # the client agents
     small_disk: Server | None = None  # the server whose disk can be filled
     may_exit: set = field(default_factory=set)  # the servers whose disk is full, or just was
 
     @property
     def hosts(self):
         return [server.host for server in self.servers]
+
+    @property
+    def nodes(self):
+        return [*self.servers, *self.agents]
 
     def others(self, *excluded):
         return [server for server in self.servers if server not in excluded]
@@ -49,19 +65,26 @@ def compile_shims(directory):
     return {name: compile_shim(name, directory) for name in ("fault_shim", "io_error_shim")}
 
 
-def create_deployment(create_server, network, size, directory, shims, config=None, **options):
-    """Create servers that preload fault_shim.c. They are not started yet."""
-    options |= {"start": False, "directory": directory, "config": CONFIG | (config or {})}
-    if network:
-        servers = network.cluster(size, **options)
-    else:
-        subnet = free_subnet()
-        servers = Cluster(create_server(host=f"{subnet}{n + 1}", **options) for n in range(size))
-    for server in servers:
+def create_deployment(
+    create_server, network, size, directory, shims, config=None, agents=0, **options
+):
+    """Create servers and client agents that preload fault_shim.c. They are not started yet."""
+    options |= {"start": False, "directory": directory}
+    subnet, numbers = None if network else free_subnet(), itertools.count(1)
+
+    def create(**role):
+        if network:
+            return network.server(**options, **role)
+        return create_server(host=f"{subnet}{next(numbers)}", **options, **role)
+
+    servers = Cluster(create(config=CONFIG | (config or {})) for _ in range(size))
+    client_agents = [create(**client_options(servers, AGENT_CONFIG)) for _ in range(agents)]
+    deployment = Deployment(servers, network, directory, shims, client_agents)
+    for server in deployment.nodes:
         control = control_file(server)
         control.write_bytes(bytes(32))
         server.env = {"LD_PRELOAD": str(shims["fault_shim"]), "CHAOS_CONTROL": str(control)}
-    return Deployment(servers, network, directory, shims)
+    return deployment
 
 
 def clean_up(directory, keep_logs):
@@ -118,10 +141,10 @@ def stop(server):
 
 
 def repair(deployment):
-    """Restore all links, clocks and disks, and run every server. An unexpected exit fails."""
+    """Restore all links, clocks and disks, and run every node. An unexpected exit fails."""
     if deployment.network:
         deployment.network.heal()
-    for server in deployment.servers:
+    for server in deployment.nodes:
         set_shim(server)
         if server.running:
             server.signal(signal.SIGCONT)
@@ -135,7 +158,7 @@ def repair(deployment):
 def assert_all_running(deployment):
     """Call this when the cluster has recovered from a fault. No exit is expected afterwards."""
     deployment.may_exit.clear()
-    for server in deployment.servers:
+    for server in deployment.nodes:
         if not server.running:
             expect_exit(server)
 

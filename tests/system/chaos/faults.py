@@ -80,6 +80,10 @@ def everyone(deployment, _):
     return list(deployment.servers)
 
 
+def some_agents(deployment, generator):
+    return generator.sample(deployment.agents, generator.randint(1, len(deployment.agents)))
+
+
 def on(selector, fault, **options):
     """Return a fault that calls fault(deployment, generator, targets) for the selected servers."""
 
@@ -308,6 +312,37 @@ def fall_behind(deployment, generator, targets):
     return f"missed {accepted} values of {BULK_VALUE_SIZE >> 10} KiB"
 
 
+# Client agents
+
+
+def restart_agents(_, generator, targets):
+    """Stop agents cleanly. Unlike after a crash, they start with their old cache."""
+    for agent in targets:
+        stop(agent)
+    return sleep_between(generator, 0, 3.0)
+
+
+def cut_off_agents(deployment, generator, targets, reachable=0):
+    """Cut agents off from all but some servers. An agent notices a silent link after 3 s."""
+    servers = generator.sample(deployment.servers, len(deployment.servers) - reachable)
+    drop_packets(deployment, both_ways(targets, servers))
+    return f"from {names(servers)} {sleep_between(generator, 2.0, 6.0)}"
+
+
+def agents_meet_lagging_server(deployment, generator):
+    """Restart the agents while they reach only a server whose state is older than their caches."""
+    [lagging] = one(deployment, generator)
+    others = deployment.others(lagging)
+    drop_packets(deployment, both_ways([lagging], others))
+    sleep_between(generator, 0.2, 2.0)
+    for agent in deployment.agents:
+        stop(agent)
+    drop_packets(deployment, both_ways(deployment.agents, others))
+    for agent in deployment.agents:
+        start(agent)
+    return f"{lagging.name} {sleep_between(generator, 1.0, 4.0)}"
+
+
 # Clocks
 
 
@@ -346,6 +381,12 @@ FAULTS = {
     "some-disks-slow": on(some, slow_syncs),
     "fall-behind": on(one, fall_behind),
     "clock-jump": on(some, clock_jump),
+    "kill-agents": on(some_agents, crash),
+    "pause-agents": on(some_agents, pause),
+    "restart-agents": on(some_agents, restart_agents),
+    "isolate-agents": on(some_agents, cut_off_agents),
+    "agents-reach-one": on(some_agents, cut_off_agents, reachable=1),
+    "agents-reach-lagging": agents_meet_lagging_server,
 }
 
 

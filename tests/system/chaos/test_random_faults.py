@@ -3,7 +3,11 @@
 Clients record their operations during the faults. After each fault, every server must accept
 writes again, in the long level within 10 s. After each epoch, all servers must have the same keys,
 and checker.py must accept the recorded history. Each epoch has a new cluster, alternately of three
-and five servers.
+and five servers, with two client agents.
+
+Watchers follow keys and services with blocking queries and the change feed. After each fault, and
+after each change of a final phase without faults, they must all receive the current state.
+watch_checker.py must accept their history.
 
 SEED determines the faults and their parameters. The timing differs between runs.
 """
@@ -21,7 +25,7 @@ import pytest
 from tests.support.harness import TIMEOUT_S
 from tests.support.mounts import enter_mount_namespace, tmpfs
 from tests.support.network import Network, enter_network_namespace
-from tests.system.chaos import checker, faults, settings, workload
+from tests.system.chaos import checker, faults, settings, watch_checker, workload
 from tests.system.chaos.deployment import (
     assert_all_running,
     repair,
@@ -31,13 +35,17 @@ from tests.system.chaos.deployment import (
     wait_writable,
 )
 from tests.system.chaos.history import OK, History
+from tests.system.chaos.watch_workload import Watches
 
 pytestmark = [pytest.mark.elections, pytest.mark.ci, pytest.mark.release]
 
 CLIENTS, CLIENT_PAUSE_S = 8, 0.02
 HOLDERS, HOLDER_PAUSE_S = 2, 0.1
+AGENTS = 2
 RECOVERY_LIMIT_S = 10
-SMALL_DISK_MIB = 512
+# A leader with less than 512 MiB free keeps discarding history. The smaller disk therefore tests
+# the feed while its history vanishes, and the larger one lets every subscriber resume.
+SMALL_DISK_MIB = (512, 768)
 PREFIX = "chaos/"
 WRITES = ("write", "delete", "cas", "add", "acquire", "release")
 EPOCHS = max(1, round(settings.duration_s() / float(os.environ.get("CHAOS_EPOCH_SECONDS") or 150)))
@@ -53,6 +61,8 @@ CI_FAULTS = [
     "leader-disk-stalls",
     "fall-behind",
     "clock-jump",
+    "kill-agents",
+    "isolate-agents",
 ]
 
 
@@ -112,11 +122,12 @@ def longest_write_gap(history, start, end):
     return max(b - a for a, b in itertools.pairwise(points))
 
 
-def run_fault(deployment, history, kind, generator, limit_s):
+def run_fault(deployment, history, watches, kind, generator, limit_s):
     """Apply a fault and wait for the recovery. Return the write gap and the recovery time."""
     print(f"{kind}: ", end="", flush=True)
     start = time.monotonic()
-    description = faults.FAULTS[kind](deployment, generator)
+    with watches.changing():
+        description = faults.FAULTS[kind](deployment, generator)
     repair(deployment)
     print(f"{description}; ", end="", flush=True)
     recovery_s, slowest = wait_writable(deployment.servers, limit_s)
@@ -125,6 +136,7 @@ def run_fault(deployment, history, kind, generator, limit_s):
     print(f"writable after {recovery_s:.2f} s (last: {slowest}), write gap {gap_s:.2f} s")
     repair(deployment)  # a server whose disk was full can exit after the first call
     assert_all_running(deployment)
+    watches.checkpoint()
     return gap_s, recovery_s
 
 
@@ -142,14 +154,16 @@ def print_operations(history, clients):
         print(f"{count} responses with an unknown outcome: {response}")
 
 
-def verify(deployment, history, clients, limit_s):
+def verify(deployment, history, clients, watches, limit_s):
     repair(deployment)
     wait_writable(deployment.servers, limit_s)
     failed_reads = workload.read_all_keys(clients[0])
     print_operations(history, clients)
+    print(watch_checker.summary(watches.history))
     start = time.monotonic()
     problems = {
         **checker.check(history),
+        **watch_checker.check(watches.history),
         "all keys can be read at the end": failed_reads,
         "no unexpected error responses": [error for client in clients for error in client.errors],
     }
@@ -174,34 +188,41 @@ def delete_sessions_and_keys(server, clients):
 def run_epoch(deploy, mounts, planned, measurements, seed, epoch, limit_s):
     """Apply the planned faults to a new cluster, which must recover from each within limit_s."""
     generator = random.Random(f"{seed}/{epoch}")
-    deployment = deploy(int(os.environ.get("CHAOS_SERVERS") or (5 if epoch % 2 else 3)))
+    size = int(os.environ.get("CHAOS_SERVERS") or (5 if epoch % 2 else 3))
+    deployment = deploy(size, agents=AGENTS)
     servers, history, skipped = deployment.servers, History(), collections.defaultdict(set)
     print(f"\nseed {seed}, epoch {epoch}: {len(servers)} servers")
     if enter_mount_namespace():
         deployment.small_disk = servers[-1]
-        mounts.enter_context(tmpfs(servers[-1].data_dir, SMALL_DISK_MIB))
+        mounts.enter_context(tmpfs(servers[-1].data_dir, SMALL_DISK_MIB[(seed + epoch) % 2]))
     servers.start()
+    for agent in deployment.agents:
+        agent.start()
     wait_writable(servers, 30)
     node = {"Node": workload.CLIENT_NODE, "Address": "127.0.0.1"}
     assert_accepted(servers[0], "PUT", "/v1/catalog/register", json.dumps(node))
 
-    with running_clients(deployment.hosts, history, generator) as clients:
-        time.sleep(1.0)  # the history begins with operations on a healthy cluster
-        for kind, fault_generator in planned:
-            try:
-                measured = run_fault(deployment, history, kind, fault_generator, limit_s)
-            except faults.Unavailable as reason:
-                print(reason)
-                skipped[str(reason)].add(kind)
-            else:
-                measurements[kind].append(measured)
-            time.sleep(generator.uniform(0.2, 1.0))  # varies the distance between faults
+    with Watches(deployment, generator.getrandbits(62)) as watches:
+        with running_clients(deployment.hosts, history, generator) as clients:
+            with watches.changing():
+                time.sleep(1.0)  # the history begins with operations on a healthy cluster
+            for kind, choices in planned:
+                try:
+                    measured = run_fault(deployment, history, watches, kind, choices, limit_s)
+                except faults.Unavailable as reason:
+                    print(reason)
+                    skipped[str(reason)].add(kind)
+                else:
+                    measurements[kind].append(measured)
+                with watches.changing():
+                    time.sleep(generator.uniform(0.2, 1.0))  # varies the distance between faults
+        watches.change_step_by_step()
 
-    verify(deployment, history, clients, limit_s)
+    verify(deployment, history, clients, watches, limit_s)
     delete_sessions_and_keys(servers[0], clients)
     assert_replicas_agree(servers, limit_s)
-    for server in servers:
-        stop(server)
+    for node in (*deployment.agents, *servers):
+        stop(node)
     if skipped:
         reasons = [f"{', '.join(sorted(kinds))}: {reason}" for reason, kinds in skipped.items()]
         pytest.skip(f"passed without {'; '.join(reasons)}")
