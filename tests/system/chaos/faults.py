@@ -208,7 +208,7 @@ def io_error(deployment, generator, targets, errno):
     }
     start(server)
     server.env = normal_env
-    until(f"{server.name} to exit after {errno} from {function}", lambda: not server.running, 15)
+    until(f"{server.name} to exit after {errno} from {function}", lambda: not server.running)
     expect_exit(server, os.EX_SOFTWARE)
     return f"in {function}"
 
