@@ -52,7 +52,9 @@ static int unknown(const struct flag_group *groups,
         struct suggest s = suggest_for(word);
         for (size_t g = 0; g < n_groups; g++) {
             for (const struct flag *f = groups[g].flags; f->name != NULL; f++) {
-                suggest_try(&s, f->name);
+                if (f->help != NULL) {
+                    suggest_try(&s, f->name);
+                }
             }
         }
         if (s.best != NULL) {
@@ -259,6 +261,9 @@ void flags_usage(struct buf *out, const struct flag_group *groups, size_t n_grou
         }
         buf_printf(out, "\n%s\n", groups[g].title);
         for (const struct flag *f = groups[g].flags; f->name != NULL; f++) {
+            if (f->help == NULL) {
+                continue;
+            }
             buf_printf(out, "\n  -%s", f->name);
             if (f->value != NULL) {
                 buf_printf(out, "=<%s>", f->value);

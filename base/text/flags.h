@@ -30,7 +30,7 @@ struct flag {
     enum flag_kind kind;
     size_t at;         /* offsetof the field */
     const char *value; /* what the value is called in the usage text; NULL for booleans */
-    const char *help;
+    const char *help;  /* NULL: the flag is accepted, but not listed, completed or suggested */
 };
 
 enum { FLAG_REPEAT_MAX = 1024 }; /* times that one field may be given */

@@ -50,6 +50,12 @@ int acl_error(const struct cli_request *q, const char *id);
 int acl_lookup_error(const struct cli_request *q, const char *id);
 int acl_missing_id_error(const struct cli_call *call);
 
+/* ---- acl_unused.c ---- */
+
+/* Prints a warning for each flag that does not apply to the command, and for arguments after the
+ * flags. It is the `prepare` of a command, and returns true. */
+bool acl_warn_of_unused_input(struct cli_call *call, struct http_flag_values *http);
+
 /* ---- acl_members.c ---- */
 
 /* Returns @value, or the content of "@path" or "-". Returns NULL after an error. */

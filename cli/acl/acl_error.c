@@ -72,6 +72,29 @@ static const char *acl_rules_advice(const struct cli_request *q)
     return "";
 }
 
+/* Returns a next step if a new object repeats the name or an ID of another, and otherwise "". */
+static const char *acl_duplicate_advice(const struct cli_request *q)
+{
+    struct cli_call *call = q->call;
+    const char *kind = acl_kind_of(call)->name;
+    if (strstr(q->error.text, "SecretID is already in use") != NULL) {
+        return "; a token with this secret exists already, so use that token or omit -secret";
+    }
+    if (strstr(q->error.text, "AccessorID is already in use") != NULL) {
+        return cli_sprintf(call,
+                           "; change the existing token with `%s acl token update`, or omit "
+                           "-accessor-id",
+                           call->program);
+    }
+    if (strstr(q->error.text, "\" already exists") != NULL) {
+        return cli_sprintf(call,
+                           "; change the existing %s with `%s acl %s update`, or choose another "
+                           "-name",
+                           kind, call->program, kind);
+    }
+    return "";
+}
+
 int acl_error(const struct cli_request *q, const char *id)
 {
     const struct cli_call *call = q->call;
@@ -83,7 +106,8 @@ int acl_error(const struct cli_request *q, const char *id)
                                                     : acl_read_error(q, id);
     }
     if (is_verb(call, "create")) {
-        return cli_error("Failed to create new %s: %s", kind->noun, reason);
+        return cli_error("Failed to create new %s: %s%s", kind->noun, reason,
+                         acl_duplicate_advice(q));
     }
     if (is_verb(call, "list")) {
         return cli_error("Failed to retrieve the %s list: %s",

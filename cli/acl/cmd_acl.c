@@ -7,9 +7,8 @@
 #include <unistd.h>
 
 #include "cli/acl/acl.h"
+#include "cli/acl/acl_flags.h"
 #include "cli/acl_hint.h"
-
-#define AT(m) offsetof(struct acl_values, m)
 
 /* A new leader initializes the ACLs within a moment. Until then, it creates no token. */
 static bool acl_try_until_initialized(struct cli_request *q)
@@ -73,7 +72,10 @@ static int run_read(struct cli_call *call)
 
 static int run_list(struct cli_call *call)
 {
-    return acl_send(cli_request(call, "GET", "/v1/acl/%s", acl_kind_of(call)->plural), NULL, "");
+    const struct acl_values *v = call->values;
+    struct cli_request *q = cli_get(call, "/v1/acl/%s", acl_kind_of(call)->plural);
+    cli_param(q, "authmethod", v->method);
+    return acl_send(q, NULL, "");
 }
 
 static int run_update(struct cli_call *call)
@@ -213,206 +215,21 @@ static int run_set_agent_token(struct cli_call *call)
 
 /* ---- the commands ---- */
 
-#define S(name, m, value, help) {name, FLAG_STRING, AT(m), value, help}
-#define L(name, m, value, help) {name, FLAG_LIST, AT(m), value, help}
-#define B(name, m, help) {name, FLAG_BOOL, AT(m), NULL, help}
-#define END {NULL, FLAG_BOOL, 0, NULL, NULL}
-#define FORMAT S("format", format, "pretty|json", "Output format: pretty (default) or json.")
-#define MERGE               \
-    B("no-merge", no_merge, \
-      "With update: replace the whole object instead of changing only the given fields.")
-#define SHOW_META B("meta", meta, "Also show the hash and the Raft indexes.")
-#define LINKS                                                                                      \
-    L("policy-id", policy_ids, "id", "ID of a policy to attach; may be repeated."),                \
-        L("policy-name", policy_names, "name", "Name of a policy to attach; may be repeated."),    \
-        L("service-identity", services, "name[:dc,dc]",                                            \
-          "Service identity to attach, which grants the permissions that this service needs; may " \
-          "be repeated."),                                                                         \
-        L("node-identity", nodes, "name:dc",                                                       \
-          "Node identity to attach, which grants the permissions that this node needs; may be "    \
-          "repeated."),                                                                            \
-        L("templated-policy", templates, "name",                                                   \
-          "Templated policy to attach, such as builtin/dns."),                                     \
-        S("var", variable, "name:value", "Variable for the templated policy, such as name:web."),  \
-        S("templated-policy-file", template_file, "path",                                          \
-          "File with templated policies to attach, such as "                                       \
-          "TemplatedPolicy \"builtin/service\" { Name = \"web\" }."),                              \
-        L("replace-templated-policy", new_templates, "name",                                       \
-          "Templated policy that replaces all attached templated policies."),                      \
-        S("replace-templated-policy-file", new_template_file, "path",                              \
-          "File with templated policies that replace all attached templated policies."),           \
-        L("append-templated-policy", add_templates, "name",                                        \
-          "Templated policy to add to the attached ones."),                                        \
-        S("append-templated-policy-file", add_template_file, "path",                               \
-          "File with templated policies to add to the attached ones.")
-
-static const struct flag token_flags[] = {
-    S("accessor-id", id, "id", "Accessor ID of the token."),
-    S("accessor", id, "id", "Alias of -accessor-id."),
-    S("id", id, "id", "Alias of -accessor-id."),
-    S("secret", secret, "uuid", "Secret ID of a new token. The default is a random UUID."),
-    S("name", name, "text", "Name of the token. Names do not have to be unique."),
-    S("description", description, "text", "Description of the token."),
-    S("expires-ttl", ttl, "duration", "Time until a new token expires, from 1m to 24h."),
-    L("role-id", role_ids, "id", "ID of a role to attach; may be repeated."),
-    L("role-name", role_names, "name", "Name of a role to attach; may be repeated."),
-    L("append-policy-id",
-      add_policy_ids,
-      "id",
-      "ID of a policy to add to the attached ones; may be repeated."),
-    L("append-policy-name",
-      add_policy_names,
-      "name",
-      "Name of a policy to add to the attached ones; may be repeated."),
-    L("append-role-id",
-      add_role_ids,
-      "id",
-      "ID of a role to add to the attached ones; may be repeated."),
-    L("append-role-name",
-      add_role_names,
-      "name",
-      "Name of a role to add to the attached ones; may be repeated."),
-    L("append-service-identity",
-      add_services,
-      "name[:dc,dc]",
-      "Service identity to add to the attached ones; may be repeated."),
-    L("append-node-identity",
-      add_nodes,
-      "name:dc",
-      "Node identity to add to the attached ones; may be repeated."),
-    B("merge-policies",
-      merge_policies,
-      "Add the given policies instead of replacing the attached ones. Prefer -append-policy-id or "
-      "-append-policy-name."),
-    B("merge-roles", merge_roles, "Add the given roles instead of replacing the attached ones."),
-    B("merge-service-identities",
-      merge_services,
-      "Add the given service identities instead of replacing the attached ones."),
-    B("merge-node-identities",
-      merge_nodes,
-      "Add the given node identities instead of replacing the attached ones."),
-    B("local", local, "Create a token that is local to this datacenter."),
-    B("self", self, "Select the token that authenticates this request."),
-    B("expanded", expanded, "With read: also show the contents of the token's policies and roles."),
-    LINKS,
-    MERGE,
-    SHOW_META,
-    FORMAT,
-    END};
-/* A clone has the permissions and the expiry of its original, so it takes no flag for them. */
-static const struct flag clone_flags[] = {
-    S("accessor-id", id, "id", "Accessor ID of the token to copy."),
-    S("accessor", id, "id", "Alias of -accessor-id."),
-    S("id", id, "id", "Alias of -accessor-id."),
-    S("name", name, "text", "Name of the copy."),
-    S("description", description, "text", "Description of the copy."),
-    SHOW_META,
-    FORMAT,
-    END};
-static const struct flag policy_flags[] = {
-    S("id", id, "id", "ID of the policy."),
-    S("name", name, "name", "Name of the policy."),
-    S("description", description, "text", "Description of the policy."),
-    S("rules",
-      rules,
-      "text|@file|-",
-      "Policy rules in HCL or JSON: inline text, @file, or - for standard input."),
-    L("valid-datacenter",
-      datacenters,
-      "dc",
-      "Datacenter in which the policy applies; may be repeated."),
-    MERGE,
-    SHOW_META,
-    FORMAT,
-    END};
-static const struct flag role_flags[] = {
-    S("id", id, "id", "ID of the role."),
-    S("name", name, "name", "Name of the role."),
-    S("description", description, "text", "Description of the role."),
-    LINKS,
-    MERGE,
-    SHOW_META,
-    FORMAT,
-    END};
-static const struct flag method_flags[] = {
-    S("name", name, "name", "Name of the auth method."),
-    S("type", type, "jwt|kubernetes", "Type of the auth method."),
-    S("display-name", display_name, "text", "Display name of the auth method."),
-    S("description", description, "text", "Free-form description."),
-    S("config",
-      config,
-      "json|@file|-",
-      "Configuration in JSON (public keys, audiences, claim mappings): inline text, @file, or - "
-      "for standard input."),
-    S("kubernetes-host", kubernetes_host, "url", "Address of the Kubernetes API server."),
-    S("kubernetes-ca-cert",
-      kubernetes_ca,
-      "pem|@file|-",
-      "CA certificate of the Kubernetes API server, in PEM format."),
-    S("kubernetes-service-account-jwt",
-      kubernetes_jwt,
-      "jwt|@file|-",
-      "Service account token with which the servers call the TokenReview API."),
-    S("max-token-ttl", max_ttl, "duration", "Lifetime of the tokens that the auth method issues."),
-    S("token-locality",
-      locality,
-      "local|global",
-      "Locality of the tokens that the auth method issues."),
-    S("token-name-format",
-      name_format,
-      "text",
-      "Template for the names of issued tokens. ${value.x} expands to a mapped claim, and "
-      "${auth_method_name} to the name of the auth method."),
-    MERGE,
-    SHOW_META,
-    FORMAT,
-    END};
-static const struct flag binding_flags[] = {
-    S("id", id, "id", "ID of the binding rule."),
-    S("description", description, "text", "Free-form description."),
-    S("method", method, "name", "Name of the auth method."),
-    S("selector",
-      selector,
-      "expression",
-      "Expression that the claims of a login must match. By default, the rule applies to every "
-      "login."),
-    S("bind-type",
-      bind_type,
-      "type",
-      "Type of object to bind: service, node, role, policy or templated-policy."),
-    S("bind-name",
-      bind_name,
-      "name",
-      "Name of the object to bind. ${value.x} expands to a mapped claim."),
-    L("bind-vars", bind_vars, "name=value", "Variable for a templated policy; may be repeated."),
-    MERGE,
-    SHOW_META,
-    FORMAT,
-    END};
-static const struct flag template_flags[] = {
-    S("name", name, "name", "Name of the templated policy."), SHOW_META, FORMAT, END};
-static const struct flag bootstrap_flags[] = {S("name", name, "name", "Has no effect."), SHOW_META,
-                                              FORMAT, END};
-static const struct flag preview_flags[] = {
-    L("name", templates, "name", "Name of the templated policy."),
-    S("var", variable, "name:value", "Variable for the templated policy, such as name:web."),
-    S("file", template_file, "path", "File that contains the templated policy and its variables."),
-    FORMAT, END};
-
 #define COMMAND(symbol, name_, flags_, run_, synopsis_, help_, example_)         \
     const struct cli_command symbol = {.name = (name_),                          \
                                        .max_args = CLI_UNLIMITED,                \
                                        .synopsis = (synopsis_),                  \
                                        .help = (help_),                          \
                                        .example = (example_),                    \
-                                       .flags = (flags_),                        \
+                                       .flags = TABLE(flags_),                   \
                                        .values_size = sizeof(struct acl_values), \
                                        .api = CLI_QUERY_API,                     \
-                                       .run = (run_)}
+                                       .run = (run_),                            \
+                                       .prepare = acl_warn_of_unused_input}
 
 COMMAND(cli_acl_auth_method_create,
         "acl auth-method create",
-        method_flags,
+        METHOD_FLAGS(CREATE),
         run_create,
         "Create an auth method",
         "Creates an auth method, which lets clients exchange an external JWT for an ACL token with "
@@ -420,7 +237,7 @@ COMMAND(cli_acl_auth_method_create,
         "rollcall acl auth-method create -name=ci -type=jwt -config=@ci.json");
 COMMAND(cli_acl_auth_method_delete,
         "acl auth-method delete",
-        method_flags,
+        METHOD_FLAGS(DELETE),
         run_delete,
         "Delete an auth method",
         "Deletes the auth method given by -name, together with its binding rules and the tokens "
@@ -428,21 +245,21 @@ COMMAND(cli_acl_auth_method_delete,
         "rollcall acl auth-method delete -name=ci");
 COMMAND(cli_acl_auth_method_list,
         "acl auth-method list",
-        method_flags,
+        METHOD_FLAGS(LIST),
         run_list,
         "List auth methods",
         "Lists all auth methods.",
         "rollcall acl auth-method list");
 COMMAND(cli_acl_auth_method_read,
         "acl auth-method read",
-        method_flags,
+        METHOD_FLAGS(READ),
         run_read,
         "Show an auth method",
         "Shows the auth method given by -name.",
         "rollcall acl auth-method read -name=ci");
 COMMAND(cli_acl_auth_method_update,
         "acl auth-method update",
-        method_flags,
+        METHOD_FLAGS(UPDATE),
         run_update,
         "Update an auth method",
         "Changes the given fields of the auth method selected by -name.",
@@ -450,7 +267,7 @@ COMMAND(cli_acl_auth_method_update,
 
 COMMAND(cli_acl_binding_rule_create,
         "acl binding-rule create",
-        binding_flags,
+        BINDING_FLAGS(CREATE),
         run_create,
         "Create a binding rule",
         "Creates a binding rule, which attaches an identity, a role or a policy to the tokens that "
@@ -458,28 +275,28 @@ COMMAND(cli_acl_binding_rule_create,
         "rollcall acl binding-rule create -method=ci -bind-type=service -bind-name=web");
 COMMAND(cli_acl_binding_rule_delete,
         "acl binding-rule delete",
-        binding_flags,
+        BINDING_FLAGS(DELETE),
         run_delete,
         "Delete a binding rule",
         "Deletes the binding rule given by -id.",
         "rollcall acl binding-rule delete -id=\"$RULE_ID\"");
 COMMAND(cli_acl_binding_rule_list,
         "acl binding-rule list",
-        binding_flags,
+        BINDING_FLAGS(LIST),
         run_list,
         "List binding rules",
-        "Lists all binding rules.",
+        "Lists all binding rules, or those of the auth method given by -method.",
         "rollcall acl binding-rule list");
 COMMAND(cli_acl_binding_rule_read,
         "acl binding-rule read",
-        binding_flags,
+        BINDING_FLAGS(READ),
         run_read,
         "Show a binding rule",
         "Shows the binding rule given by -id.",
         "rollcall acl binding-rule read -id=\"$RULE_ID\"");
 COMMAND(cli_acl_binding_rule_update,
         "acl binding-rule update",
-        binding_flags,
+        BINDING_FLAGS(UPDATE),
         run_update,
         "Update a binding rule",
         "Changes the given fields of the binding rule selected by -id.",
@@ -487,7 +304,7 @@ COMMAND(cli_acl_binding_rule_update,
 
 COMMAND(cli_acl_policy_create,
         "acl policy create",
-        policy_flags,
+        POLICY_FLAGS(CREATE),
         run_create,
         "Create a policy",
         "Creates a policy, a named set of rules that can be attached to tokens and roles.",
@@ -495,28 +312,28 @@ COMMAND(cli_acl_policy_create,
         "    -rules='key_prefix \"app/\" { policy = \"read\" }'");
 COMMAND(cli_acl_policy_delete,
         "acl policy delete",
-        policy_flags,
+        POLICY_FLAGS(DELETE),
         run_delete,
         "Delete a policy",
         "Deletes the policy given by -id or -name.",
         "rollcall acl policy delete -name=app-read");
 COMMAND(cli_acl_policy_list,
         "acl policy list",
-        policy_flags,
+        POLICY_FLAGS(LIST),
         run_list,
         "List policies",
         "Lists all policies.",
         "rollcall acl policy list");
 COMMAND(cli_acl_policy_read,
         "acl policy read",
-        policy_flags,
+        POLICY_FLAGS(READ),
         run_read,
         "Show a policy",
         "Shows the policy given by -id or -name, including its rules.",
         "rollcall acl policy read -name=app-read");
 COMMAND(cli_acl_policy_update,
         "acl policy update",
-        policy_flags,
+        POLICY_FLAGS(UPDATE),
         run_update,
         "Update a policy",
         "Changes the given fields of the policy selected by -id or -name.",
@@ -524,35 +341,35 @@ COMMAND(cli_acl_policy_update,
 
 COMMAND(cli_acl_role_create,
         "acl role create",
-        role_flags,
+        ROLE_FLAGS(CREATE),
         run_create,
         "Create a role",
         "Creates a role, a named set of policies and identities that can be attached to tokens.",
         "rollcall acl role create -name=developers -policy-name=app-read");
 COMMAND(cli_acl_role_delete,
         "acl role delete",
-        role_flags,
+        ROLE_FLAGS(DELETE),
         run_delete,
         "Delete a role",
         "Deletes the role given by -id or -name.",
         "rollcall acl role delete -name=developers");
 COMMAND(cli_acl_role_list,
         "acl role list",
-        role_flags,
+        ROLE_FLAGS(LIST),
         run_list,
         "List roles",
         "Lists all roles.",
         "rollcall acl role list");
 COMMAND(cli_acl_role_read,
         "acl role read",
-        role_flags,
+        ROLE_FLAGS(READ),
         run_read,
         "Show a role",
         "Shows the role given by -id or -name.",
         "rollcall acl role read -name=developers");
 COMMAND(cli_acl_role_update,
         "acl role update",
-        role_flags,
+        ROLE_FLAGS(UPDATE),
         run_update,
         "Update a role",
         "Changes the given fields of the role selected by -id or -name. The given policies and "
@@ -561,21 +378,21 @@ COMMAND(cli_acl_role_update,
 
 COMMAND(cli_acl_templated_policy_list,
         "acl templated-policy list",
-        template_flags,
+        TEMPLATE_FLAGS(LIST),
         run_list,
         "List templated policies",
         "Lists the built-in templated policies.",
         "rollcall acl templated-policy list");
 COMMAND(cli_acl_templated_policy_preview,
         "acl templated-policy preview",
-        preview_flags,
+        PREVIEW_FLAGS(READ),
         run_preview,
         "Show the rules that a templated policy generates",
         "Fills in the variables of a templated policy and prints the resulting rules.",
         "rollcall acl templated-policy preview -name=builtin/service -var=name:web");
 COMMAND(cli_acl_templated_policy_read,
         "acl templated-policy read",
-        template_flags,
+        TEMPLATE_FLAGS(READ),
         run_read,
         "Show a templated policy",
         "Shows the templated policy given by -name.",
@@ -583,14 +400,14 @@ COMMAND(cli_acl_templated_policy_read,
 
 COMMAND(cli_acl_token_clone,
         "acl token clone",
-        clone_flags,
+        CLONE_FLAGS(CREATE),
         run_clone,
         "Copy a token",
         "Creates a token with the same permissions as the token given by -accessor-id.",
         "rollcall acl token clone -accessor-id=\"$ACCESSOR_ID\" -description=\"Copy\"");
 COMMAND(cli_acl_token_create,
         "acl token create",
-        token_flags,
+        TOKEN_FLAGS(CREATE),
         run_create,
         "Create a token",
         "Creates a token and prints it. Clients authenticate with its SecretID. Its AccessorID "
@@ -598,28 +415,28 @@ COMMAND(cli_acl_token_create,
         "rollcall acl token create -description=\"DNS\" -templated-policy=builtin/dns");
 COMMAND(cli_acl_token_delete,
         "acl token delete",
-        token_flags,
+        TOKEN_FLAGS(DELETE),
         run_delete,
         "Delete a token",
         "Deletes the token given by -accessor-id or -self.",
         "rollcall acl token delete -accessor-id=\"$ACCESSOR_ID\"");
 COMMAND(cli_acl_token_list,
         "acl token list",
-        token_flags,
+        TOKEN_FLAGS(LIST),
         run_list,
         "List tokens",
         "Lists all tokens.",
         "rollcall acl token list");
 COMMAND(cli_acl_token_read,
         "acl token read",
-        token_flags,
+        TOKEN_FLAGS(READ),
         run_read,
         "Show a token",
         "Shows the token given by -accessor-id or -self.",
         "rollcall acl token read -self -expanded");
 COMMAND(cli_acl_token_update,
         "acl token update",
-        token_flags,
+        TOKEN_FLAGS(UPDATE),
         run_update,
         "Update a token",
         "Changes the given fields of the token selected by -accessor-id. Flags such as "
@@ -638,7 +455,7 @@ const struct cli_command cli_acl_bootstrap = {
         "A cluster can be bootstrapped only once. To bootstrap it again, write the reset index "
         "from the error message to DATA_DIR/acl-bootstrap-reset.",
     .example = "rollcall acl bootstrap",
-    .flags = bootstrap_flags,
+    .flags = TABLE(BOOTSTRAP_FLAGS(CREATE)),
     .values_size = sizeof(struct acl_values),
     .api = CLI_QUERY_API,
     .run = run_bootstrap,

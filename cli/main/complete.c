@@ -40,7 +40,7 @@ static void complete_flags(struct buf *out, struct slice typed, const struct fla
     for (const struct flag *f = flags; f != NULL && f->name != NULL; f++) {
         char name[64];
         int n = snprintf(name, sizeof name, "-%s", f->name);
-        if (n > 0 && (size_t)n < sizeof name) {
+        if (f->help != NULL && n > 0 && (size_t)n < sizeof name) {
             complete_add(out, typed, slice_of(name, (size_t)n));
         }
     }

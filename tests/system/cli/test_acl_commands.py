@@ -32,6 +32,47 @@ ERRORS = {
     "templated-policy read -name=no": 'Error reading templated policy "no": ' + RESPONSE + "400 ",
     "bootstrap": "Failed ACL bootstrapping: " + RESPONSE + "403 ",
 }
+# The options of Consul 1.16. An option that the help lists causes no warning.
+CONSUL_OPTIONS = {
+    "auth-method create": "meta type name display-name description max-token-ttl "
+    "token-locality kubernetes-host kubernetes-ca-cert "
+    "kubernetes-service-account-jwt format config",
+    "auth-method delete": "name",
+    "auth-method list": "meta format",
+    "auth-method read": "meta name format",
+    "auth-method update": "meta name display-name description max-token-ttl token-locality "
+    "config kubernetes-host kubernetes-ca-cert "
+    "kubernetes-service-account-jwt no-merge format",
+    "binding-rule create": "meta method description selector bind-type bind-name format",
+    "binding-rule delete": "id",
+    "binding-rule list": "meta method format",
+    "binding-rule read": "meta id format",
+    "binding-rule update": "meta id description selector bind-type bind-name no-merge format",
+    "policy create": "meta name description valid-datacenter rules format",
+    "policy delete": "id name",
+    "policy list": "meta format",
+    "policy read": "meta id name format",
+    "policy update": "meta id name description valid-datacenter rules no-merge format",
+    "role create": "meta name description policy-id policy-name service-identity "
+    "node-identity format",
+    "role delete": "id name",
+    "role list": "meta format",
+    "role read": "meta id name format",
+    "role update": "meta id name description policy-id policy-name service-identity "
+    "node-identity no-merge format",
+    "token clone": "accessor-id description format id",
+    "token create": "accessor secret meta local description policy-id policy-name "
+    "role-id role-name service-identity node-identity expires-ttl "
+    "format",
+    "token delete": "accessor-id id",
+    "token list": "meta format",
+    "token read": "meta self expanded accessor-id format id",
+    "token update": "meta accessor-id description policy-id append-policy-id "
+    "policy-name append-policy-name role-id role-name append-role-id "
+    "append-role-name service-identity append-service-identity "
+    "node-identity append-node-identity format id merge-policies "
+    "merge-roles merge-service-identities merge-node-identities",
+}
 
 
 @pytest.fixture(scope="module")
@@ -231,3 +272,51 @@ def test_login_with_an_unknown_method_does_not_blame_the_token(node, tmp_path):
     files = [f"-bearer-token-file={tmp_path / 'jwt'}", f"-token-sink-file={tmp_path / 'token'}"]
     output = node.output("login", "-method=unknown", *files, token=None, status=1)
     assert "auth-method list" in output and "CONSUL_HTTP_TOKEN" not in output
+
+
+def test_option_of_another_verb_causes_a_warning(node):
+    def warnings(words):
+        result = node.cli("acl", *words.split())
+        assert result.returncode == 0, result.stderr
+        return result.stderr.decode()
+
+    warning = "Warning: the option -policy-name does not apply to `rollcall acl token list`\n"
+    assert warnings("token list -policy-name=web -format=json -meta") == warning
+    assert "-no-merge does not apply" in warnings("policy create -name=unused -no-merge")
+    assert "-rules does not apply" in warnings("policy read -name=unused -rules=x")
+    assert warnings("token list -id=x").count("Warning") == 1
+    assert UNKNOWN not in warnings(f"token read -self -secret={UNKNOWN}")
+    assert warnings("policy delete -name=unused") == ""
+    assert "ignores the first other word" in warnings("token create -description=a b -local")
+
+
+@pytest.mark.parametrize("command", CONSUL_OPTIONS)
+def test_help_lists_every_option_of_consul(acl, command):
+    listed = re.findall(r"^  -([a-z-]+)", acl(command, "-help"), re.MULTILINE)
+    assert set(CONSUL_OPTIONS[command].split()) <= set(listed)
+    if command.endswith(("list", "delete")):
+        assert "description" not in listed
+
+
+def test_binding_rules_are_listed_by_auth_method(acl):
+    config = json.dumps({"JWKSURL": "https://127.0.0.1:1/keys"})
+    for name in ("first", "second"):
+        acl(f"auth-method create -name={name} -type=jwt", f"-config={config}")
+        acl(f"binding-rule create -method={name} -bind-type=service -bind-name={name}")
+    rules = json.loads(acl("binding-rule list -method=second -format=json"))
+    assert [rule["BindName"] for rule in rules] == ["second"]
+
+
+@pytest.mark.parametrize(
+    ("command", "advice"),
+    [
+        ("policy create -name=twice", "`rollcall acl policy update`, or choose another -name"),
+        ("role create -name=twice", "`rollcall acl role update`, or choose another -name"),
+        (f"token create -accessor=1{UNKNOWN[1:]}", "`rollcall acl token update`, or omit"),
+        (f"token create -secret=2{UNKNOWN[1:]}", "use that token or omit -secret"),
+    ],
+)
+def test_duplicate_names_the_next_step(acl, command, advice):
+    acl(command)
+    output = acl(command, status=1)
+    assert RESPONSE + "500 (Invalid " in output and advice in output
