@@ -114,9 +114,11 @@ int watch_view_ask(const struct watch_view *v,
     /* What is not there can be waited for only by an index. */
     bool missing = rc == 0 && a->status == 404 && a->index > 0;
     if (rc == 0 && a->status != 200 && !missing) {
-        rc = err_set(e, a->status >= 500 ? E_BUSY : E_INVAL, "%s %d (%.*s)", http_status_label(c),
+        /* The other remedies name flags and variables, which a watch in a file does not have. */
+        const char *rule = a->status == 403 && a->rights.missing[0] != '\0' ? http_cure(a) : "";
+        rc = err_set(e, a->status >= 500 ? E_BUSY : E_INVAL, "%s %d (%.*s)%s", http_status_label(c),
                      a->status, a->body.len < 300 ? (int)a->body.len : 300,
-                     a->body.len == 0 ? "" : a->body.p);
+                     a->body.len == 0 ? "" : a->body.p, rule);
         buf_fini(&a->body);
     }
     if (rc == 0 && a->rights.missing[0] != '\0') { /* the handler would believe that all is gone */

@@ -171,13 +171,12 @@ static int watch_loop(struct cli_call *call, const char *path, bool shell)
         struct http_answer a = {.status = 0};
         struct errmsg e;
         int rc = watch_view_ask(&view, &call->client, path, QUERY_WAIT_S, &a, &e);
-        const char *remedy = rc != 0 && a.status == 403 ? http_cure(&a) : "";
         if (rc != 0 && !view.any && rc != E_BUSY) {
-            return cli_error("Error querying agent: %s%s", e.text, remedy);
+            return cli_error("Error querying agent: %s", e.text);
         }
         if (rc != 0) {
-            (void)cli_error("Watch errored: type=%s error=\"%s%s\" retry=%us", v->type, e.text,
-                            remedy, retry_s);
+            (void)cli_error("Watch errored: type=%s error=\"%s\" retry=%us", v->type, e.text,
+                            retry_s);
             (void)sleep(retry_s); /* a shorter delay is harmless */
             retry_s = 2 * retry_s < RETRY_MAX_S ? 2 * retry_s : RETRY_MAX_S;
             continue;

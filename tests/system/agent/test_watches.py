@@ -379,3 +379,9 @@ def test_shutdown_kills_a_hanging_handler(node):
     node.stop()
     with pytest.raises(ProcessLookupError):
         os.kill(handler_pid, 0)
+
+
+def test_refused_watch_logs_the_missing_rule(server):
+    watch = {**WATCHES["key"], "args": ["/bin/true"]}
+    node = server(acl=True, config={"watches": [watch]})
+    node.wait_logged("Watch failed", "403", 'the token needs this rule: key "w/a"')
