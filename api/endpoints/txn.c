@@ -12,6 +12,7 @@
 #include "api/endpoints/split_guard.h"
 #include "api/endpoints/txn_catalog.h"
 #include "api/json/render.h"
+#include "registry/acl/acl_rules.h"
 #include "registry/txn/txn_read.h"
 
 #define COUNT(a) (sizeof(a) / sizeof(a)[0])
@@ -178,6 +179,36 @@ static void render_result(struct api_req *r, struct json *j, uint8_t kind, struc
     json_obj_end(j);
 }
 
+/* Returns true, and sets @rule, if @op gets a key that the caller cannot read. Its result is then
+ * omitted, whether or not the key exists. */
+static bool gets_hidden_key(const struct api_req *r,
+                            const struct reg_txn_op *op,
+                            struct acl_rule *rule)
+{
+    if (op->kind != REG_TXN_KV ||
+        (op->kv.verb != REG_KV_GET && op->kv.verb != REG_KV_GET_OR_EMPTY)) {
+        return false;
+    }
+    *rule = (struct acl_rule){.resource = ACL_KEY, .name = op->kv.key, .access = ACL_READ};
+    return !acl_may(r->acl, ACL_KEY, op->kv.key, ACL_READ);
+}
+
+/* Names the rule for the first omitted key in the successful response to @t. */
+static void name_missing_rule(struct api_req *r, const struct txn *t)
+{
+    enum { RULE_MAX = 1024 }; /* bytes; proxies limit the size of the headers */
+    struct acl_rule rule;
+    for (unsigned i = 0; i < t->n; i++) {
+        if (gets_hidden_key(r, &t->ops[i], &rule)) {
+            struct buf *text = api_buf(r);
+            if (acl_rule_suggest(&rule, text) && buf_ok(text) && text->len <= RULE_MAX) {
+                api_set_header(r, "X-Acl-Missing-Rule", buf_slice(text));
+            }
+            return;
+        }
+    }
+}
+
 static void render_done(struct api_req *r, struct buf *out)
 {
     struct txn *t = r->user;
@@ -195,6 +226,7 @@ static void render_done(struct api_req *r, struct buf *out)
         }
     }
     json_emit(&j, "],Errors:null");
+    name_missing_rule(r, t);
     close_results(r, t, true, &j);
 }
 
@@ -364,6 +396,10 @@ static bool gather(struct api_req *r, struct txn *t, const struct decode_array *
         if (denial != NULL) {
             add_error(&j, t->n - 1, slice_str(denial));
             refused = true;
+        }
+        struct acl_rule rule;
+        if (!empty && gets_hidden_key(r, &t->ops[t->n - 1], &rule)) {
+            api_suggest_rule(r, &rule); /* it is sent if another operation fails */
         }
     }
     if (refused) {

@@ -43,6 +43,13 @@ ROWS = [
         [rule("key", "a", "write"), rule("key_prefix", "b/", "write"), rule("key", "c")],
         body=[kv("set", "a"), kv("delete-tree", "b/"), kv("set", "a"), kv("check-not-exists", "c")],
     ),
+    Row("PUT txn", [rule("key", "quote/price")], "quote/price", [kv("get", "quote/price")]),
+    Row(
+        "PUT txn",
+        [rule("key", "quote/price"), rule("key", "d", "write")],
+        "quote/price",
+        [kv("get-or-empty", "quote/price"), kv("set", "d")],
+    ),
     Row("GET health/service/web", [NODES, WEB], "web-host"),
     Row("GET health/checks/web", [NODES, WEB], "web-host"),
     Row("GET catalog/service/web", [NODES, WEB], "web-host"),
