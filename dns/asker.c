@@ -35,9 +35,38 @@ static struct slice asker_forwarded_query(struct dns_asker *asker, struct buf *s
     return slice_of((const char *)asker->forwarded, len);
 }
 
+/* Hashes the question, its options, the caller's zone, and the agent's token with its current
+ * permissions. It omits the ID, cookies and the case of letters, which resolvers choose at random.
+ * Also parses the @query. */
+static uint64_t asker_response_key(struct dns_asker *asker, struct dns_query *query)
+{
+    const struct slice message = asker_forwarded_query(asker, NULL);
+    char room[ACL_SECRET_MAX + 1];
+    *query = (struct dns_query){0};
+    (void)dns_query_parse((const uint8_t *)message.p, message.len, query); /* it was valid */
+    const unsigned fields[] = {query->flags, query->type,   query->class,     query->edns,
+                               query->nsid,  query->dnssec, query->edns_size, query->ecs_len};
+    uint64_t key = hash64(asker->responder->seed + asker->request.transport,
+                          slice_of((const char *)fields, sizeof fields));
+    for (size_t i = 0; i < query->name_len; i++) {
+        key = hash64_step(key, (uint8_t)slice_lower((char)query->name[i]));
+    }
+    key = hash64(key, slice_of((const char *)query->ecs, query->ecs_len));
+    key = hash64(key, slice_from(message, query->len));
+    dns_responder_sync(asker->responder);
+    const struct dns_rights *rights = &asker->responder->rights;
+    const uint64_t permissions =
+        rights->as != NULL && rights->who != NULL ? rights->who->acl_hash : 0;
+    key = hash64(key, slice_of((const char *)&permissions, sizeof permissions));
+    return hash64(key, dns_forwarder_token(asker->responder->zone.options.acl, room));
+}
+
 static int asker_forward(struct dns_asker *asker)
 {
     const struct dns_request *request = &asker->request;
+    struct dns_query parsed;
+    const bool use_cache = asker->responder->zone.options.settings.use_cache;
+    asker->sent_key = use_cache ? asker_response_key(asker, &parsed) : 0;
     const struct slice query = asker_forwarded_query(asker, NULL);
     if (query.len == 0) {
         return E_TOOBIG;
@@ -136,32 +165,6 @@ static int asker_ask(struct dns_asker *asker)
 static bool asker_has_recursors_for_address(const struct dns_asker *asker)
 {
     return asker->up.reverse && asker->responder->zone.options.settings.recursors.n != 0;
-}
-
-/* Hashes the question, its options, the caller's zone, and the agent's token with its current
- * permissions. It omits the ID, cookies and the case of letters, which resolvers choose at random.
- * Also parses the @query. */
-static uint64_t asker_response_key(struct dns_asker *asker, struct dns_query *query)
-{
-    const struct slice message = asker_forwarded_query(asker, NULL);
-    char room[ACL_SECRET_MAX + 1];
-    *query = (struct dns_query){0};
-    (void)dns_query_parse((const uint8_t *)message.p, message.len, query); /* it was valid */
-    const unsigned fields[] = {query->flags, query->type,   query->class,     query->edns,
-                               query->nsid,  query->dnssec, query->edns_size, query->ecs_len};
-    uint64_t key = hash64(asker->responder->seed + asker->request.transport,
-                          slice_of((const char *)fields, sizeof fields));
-    for (size_t i = 0; i < query->name_len; i++) {
-        key = hash64_step(key, (uint8_t)slice_lower((char)query->name[i]));
-    }
-    key = hash64(key, slice_of((const char *)query->ecs, query->ecs_len));
-    key = hash64(key, slice_from(message, query->len));
-    dns_responder_sync(asker->responder);
-    const struct dns_rights *rights = &asker->responder->rights;
-    const uint64_t permissions =
-        rights->as != NULL && rights->who != NULL ? rights->who->acl_hash : 0;
-    key = hash64(key, slice_of((const char *)&permissions, sizeof permissions));
-    return hash64(key, dns_forwarder_token(asker->responder->zone.options.acl, room));
 }
 
 /* Returns the last response of a server to this query, or an empty slice. */
@@ -334,9 +337,10 @@ static void asker_on_forwarded(struct dns_forward_wait *wait, int status, struct
     if (usable) {
         asker_report_refusal(asker, response);
     }
-    if (has_result && use_cache) {
-        struct dns_query query;
-        dns_last_responses_put(&asker->responder->last_responses, asker_response_key(asker, &query),
+    /* If the token or its permissions have changed meanwhile, the response may show too much. */
+    struct dns_query query;
+    if (has_result && use_cache && asker_response_key(asker, &query) == asker->sent_key) {
+        dns_last_responses_put(&asker->responder->last_responses, asker->sent_key,
                                usable ? response : SLICE_LIT(""), clock_mono_ms() / 1000);
     }
     const size_t len =

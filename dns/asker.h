@@ -28,13 +28,14 @@ struct dns_asker {
     void (*done)(struct dns_asker *asker, const uint8_t *answer, size_t n);
     /* Private. */
     struct dns_relay_req req;
-    struct dns_confirm_wait wait; /* in place of @req, while up.leader is set */
+    struct dns_confirm_wait wait;    /* in place of @req, while up.leader is set */
     struct dns_forward_wait forward; /* in place of @req, while up.gap is set */
     struct dns_remote remote;        /* in place of @req, while up.remote is set */
     struct dns_upstream up;
     unsigned rounds;
     enum dns_transport relay_transport; /* of the pending message to the recursors */
     unsigned fetches;
+    uint64_t sent_key;     /* of the last responses, at the time when the query was forwarded */
     struct buf incomplete; /* another server's response, while a recursor resolves its CNAME */
     uint8_t forwarded[DNS_ASKER_FORWARDED_MAX];
 };

@@ -1,11 +1,14 @@
 """Forwarded reads that a Consul agent serves without servers return their last response."""
 
+import signal
+import socket
 from pathlib import Path
 
+import dns.message
 import pytest
 
 from tests.support.clock_shim import Clocks
-from tests.support.harness import client_options, until
+from tests.support.harness import TIMEOUT_S, client_options, until
 
 pytestmark = pytest.mark.ci
 
@@ -128,6 +131,39 @@ def test_the_token_must_still_have_its_permissions(server, client_agent, tmp_pat
         until("the expiry", lambda: events().status == 500 and not addresses())
     else:
         assert events().status == 500 and not addresses()
+
+
+def test_a_dns_response_is_not_kept_for_a_token_that_was_set_meanwhile(server, client_agent):
+    leader = server(acl=True)
+    config = {"dns_config": {"use_cache": True}, "performance": {"rpc_hold_timeout": "1s"}}
+    agent = client_agent(leader, acl=True, config=config)
+    narrow = leader.create_token('service "web" { policy = "read" }')
+    leader.call("POST", "/v1/query", {"Name": "servers", "Service": {"Service": "consul"}})
+    name = "servers.query.consul"
+    for token in (narrow, leader.token):
+        agent.put("/v1/agent/token/dns", {"Token": token})
+        agent.query("web.service.consul")  # the agent fetches the token
+    until("the DNS token", lambda: agent.query(name).answer)
+
+    # Each serving thread has its own last responses, and one socket always reaches the same thread.
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as caller:
+        caller.settimeout(TIMEOUT_S)
+        caller.connect((agent.host, agent.dns_port))
+        query = dns.message.make_query(name, "A").to_wire()
+        leader.signal(signal.SIGSTOP)
+        caller.send(query)
+        # The agent refuses this query itself, after it has forwarded the first one.
+        caller.send(dns.message.make_query("example.org", "A").to_wire())
+        caller.recv(512)
+        agent.config["acl"]["tokens"]["dns"] = narrow
+        agent.write_config()
+        agent.signal(signal.SIGHUP)  # a request to the API would wait for the server
+        agent.wait_logged("Configuration reloaded")
+        leader.signal(signal.SIGCONT)
+        caller.recv(512)
+        leader.kill()
+        caller.send(query)
+        assert not dns.message.from_wire(caller.recv(512)).answer
 
 
 def test_cost_does_not_grow_with_the_rules_of_the_token(server, client_agent):
