@@ -3,6 +3,7 @@
 #include "api/console/health/health_snapshot.h"
 
 #include "api/console/health/summary.h"
+#include "registry/catalog/maintenance.h"
 #include "registry/catalog/service_names.h"
 #include "registry/history/history.h"
 
@@ -79,7 +80,8 @@ static void builder_add(struct builder *b,
 /* Add the instance @s, or with an empty ID the node s->node, in the condition @c. */
 static void builder_add_condition(struct builder *b,
                                   const struct reg_service *s,
-                                  const struct reg_condition *c)
+                                  const struct reg_condition *c,
+                                  bool unmonitored)
 {
     const bool passing = c->state == REG_IS_PASSING;
     const struct health_instance x = {
@@ -90,10 +92,46 @@ static void builder_add_condition(struct builder *b,
         .state = (uint8_t)c->state,
         .cluster_owned = s->origin == REG_ORIGIN_CLUSTER,
         .unchecked = !c->checked,
+        .unmonitored = unmonitored,
         .recovered = passing && c->checked && c->index > MAX(c->by.create_index, s->create_index),
         .inherited =
             !passing && c->by.service_name.len > 0 && !slice_ieq(c->by.service_name, s->name)};
     builder_add(b, x, s->node, s->id, passing ? c->why : summary_of_check(&c->by, &b->scratch));
+}
+
+/* Every node of an agent has serfHealth, which does not notice the failure of a service. */
+static bool is_health_check(const struct reg_check *check)
+{
+    return check_scope_of(check) != SCOPE_LIVENESS && !reg_is_maintenance(check);
+}
+
+/* Ends @it. */
+static bool has_health_check(struct reg_iter *it)
+{
+    struct reg_check check;
+    bool found = false;
+    while (!found && reg_checks_next(it, &check)) {
+        found = is_health_check(&check);
+    }
+    reg_iter_end(it);
+    return found;
+}
+
+/* Returns true if no check would notice a failure of @s. The service "consul" needs none. */
+static bool is_unmonitored(struct reg_reader *rd,
+                           const struct reg_service *s,
+                           const struct reg_condition *c)
+{
+    if (s->origin == REG_ORIGIN_SYSTEM || (c->checked && is_health_check(&c->by))) {
+        return false;
+    }
+    struct reg_iter it;
+    reg_instance_checks(rd, &it, s->node, s->id);
+    if (has_health_check(&it)) {
+        return false;
+    }
+    reg_host_checks(rd, &it, s);
+    return !has_health_check(&it);
 }
 
 static void builder_read_instance(struct builder *b,
@@ -102,7 +140,7 @@ static void builder_read_instance(struct builder *b,
 {
     struct reg_condition c;
     reg_condition(rd, s, &c);
-    builder_add_condition(b, s, &c);
+    builder_add_condition(b, s, &c, is_unmonitored(rd, s, &c));
 }
 
 /* Free the builder's memory. Returns NULL if memory is exhausted. */
@@ -291,7 +329,7 @@ static void builder_read_node(struct builder *b, struct reg_reader *rd, struct s
     struct reg_condition c;
     reg_node_condition(rd, name, &c);
     if (c.state != REG_IS_PASSING) {
-        builder_add_condition(b, &(struct reg_service){.node = name}, &c);
+        builder_add_condition(b, &(struct reg_service){.node = name}, &c, false);
     }
 }
 

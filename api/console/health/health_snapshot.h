@@ -21,9 +21,10 @@ struct health_instance {
     uint32_t id_text;
     uint8_t state; /* enum reg_state */
     bool cluster_owned;
-    bool unchecked; /* neither the instance nor its node has a check */
-    bool recovered; /* it is passing, and was not always */
-    bool inherited; /* the reason comes from a check of a service that had this ID earlier */
+    bool unchecked;   /* neither the instance nor its node has a check */
+    bool unmonitored; /* it has no check except serfHealth and maintenance */
+    bool recovered;   /* it is passing, and was not always */
+    bool inherited;   /* the reason comes from a check of a service that had this ID earlier */
 };
 
 struct health_service {

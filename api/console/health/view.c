@@ -103,7 +103,7 @@ bool view_of(struct view *v, const struct health_service *s, const struct acl *a
             v->first = v->first == NULL ? x : v->first;
             v->count[x->state]++;
             v->total++;
-            v->unchecked += x->unchecked ? 1 : 0;
+            v->unchecked += x->unmonitored ? 1 : 0;
             if (x->recovered && (v->recovered == NULL || x->index > v->recovered->index)) {
                 v->recovered = x;
             }

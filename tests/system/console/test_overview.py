@@ -406,3 +406,30 @@ def test_unreadable_entries_are_neither_listed_nor_counted(server):
     assert token["SecretID"] not in json.dumps(rows) and rows[0]["LastUsed"]
     assert rows_of(node, "tokens?sort=-LastUsed")[0]["LastUsed"]
     assert {row["Name"]: row["Tokens"] for row in rows_of(node, "policies")}["some"] == 1
+
+
+def test_instance_with_only_the_liveness_check_gets_a_recommendation(server, client_agent):
+    node = server()
+    agent = client_agent(node)
+
+    def wait_unchecked(*names):
+        def listed():
+            return sorted(column(rows_of(node, "services?q=unchecked")))
+
+        until(f"{names} to have no check", lambda: listed() == list(names))
+
+    wait_unchecked()
+    node.put("/v1/agent/service/register", {"Name": "bound"})
+    node.put("/v1/agent/service/register", {"Name": "owned", "Address": "10.0.0.1"})
+    agent.put("/v1/agent/service/register", {"Name": "local"})
+    wait_unchecked("bound", "local", "owned")
+    text = "3 services have instances without a health check"
+    until("the text", lambda: column(node.get("/v1/x/overview")["Tidy"], "Text") == [text])
+
+    check = {"Name": "ready", "TTL": "1h", "Status": "passing"}
+    node.put("/v1/agent/check/register", {**check, "ServiceID": "owned"})
+    agent.put("/v1/agent/check/register", check)  # a check of the node
+    node.put("/v1/agent/service/maintenance/bound?enable=true")
+    wait_unchecked("bound")
+    node.put("/v1/agent/check/deregister/ready")
+    wait_unchecked("bound", "owned")
