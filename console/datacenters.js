@@ -1,6 +1,7 @@
 /** Several datacenters: the switch in the header, the overview of all of them, and the banner of an unreachable one. */
 
 import { describeDataAge } from './cluster.js';
+import { serviceCounts } from './overview.js';
 import { datacenter, go, to } from './place.js';
 import { datacenterFailure, datacenterNames, hasAcls, link, read } from './server.js';
 import { of, sign } from './signs.js';
@@ -55,15 +56,9 @@ function statusOf({ data, error }, overview) {
   if (error && link.up) return { state: 'critical', status: html`<span class="bad">Unreachable</span> <span class="dim">${error.Message.replace(/^.*?: datacenter \S+ /, '')}</span>` };
   if (!data || !link.up) return { state: 'away', status: unknown() };
   if (data.Contact === 'lost') return { state: 'critical', status: html`<span class="bad">No leader</span>` };
-  const degraded = data.MissingVoters || data.Servers.some((/** @type {any} */ server) => !server.Reachable) || unhealthyServices(overview) > 0;
+  const degraded = data.MissingVoters || data.Servers.some((/** @type {any} */ server) => !server.Reachable) || overview?.NeedsTotal > 0;
   if (degraded) return { state: 'warning', status: 'Needs attention' };
   return { state: 'passing', status: overview && !overview.MissingPermissions?.length ? 'Healthy' : 'Reachable' };
-}
-
-/** @param {any} overview */
-function unhealthyServices(overview) {
-  if (!overview) return 0;
-  return overview.NeedsTotal - overview.Needs.filter((/** @type {any} */ need) => need.State === 'passing').length;
 }
 
 /** @param {string} name */
@@ -74,7 +69,7 @@ function row(name) {
   const { state, status } = statusOf(cluster, overview);
   const servers = cluster.data?.Servers;
   const isLocal = !parameterOf(name);
-  const unhealthy = unhealthyServices(overview);
+  const { unhealthy } = serviceCounts(overview);
   return html`<tr>
     <td>${sign(state, true)} <a data-row href=${to([''], { dc: parameterOf(name) })}><b>${name}</b></a>${isLocal && html` <span class="dim">local</span>`}</td>
     <td>${status}</td>

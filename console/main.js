@@ -68,7 +68,7 @@ let shown = '';
 let title = '';
 function settle() {
   const bad = alarms();
-  const now = [!link.up && 'Disconnected', leaderMissing() && 'No leader', bad && `${bad} unhealthy`, datacenterNames().length > 1 && selectedName(), 'Rollcall'].filter(Boolean).join(' · ');
+  const now = [!link.up && 'Disconnected', leaderMissing() && 'No leader', bad, datacenterNames().length > 1 && selectedName(), 'Rollcall'].filter(Boolean).join(' · ');
   if (now !== title) {
     title = now;
     document.title = now;

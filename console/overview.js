@@ -14,6 +14,18 @@ import { each, html } from './view.js';
 /** @param {string} name */
 const service = (name) => html`<a href=${to(['service', name])}>${name}</a>`;
 
+/**
+ * Counts the listed services with a failing instance, and those that only have a warning or flap. The list has the worst
+ * services, so the omitted ones are no worse than any listed one.
+ * @param {any} o a response of x/overview, or undefined
+ */
+export function serviceCounts(o) {
+  const { Needs = [], NeedsTotal = 0 } = o || {};
+  const withState = (/** @type {string} */ state) => Needs.filter((/** @type {any} */ n) => n.State === state).length;
+  const warnings = withState('warning') && withState('warning') + NeedsTotal - Needs.length;
+  return { unhealthy: NeedsTotal - withState('passing') - warnings, warnings };
+}
+
 /** A sentence that answers, and one that says where to begin. @param {any} o @returns {[string, unknown]} */
 function headline({ Needs, NeedsTotal, Last, UnhealthyNodesTotal }) {
   const bad = Needs.filter((/** @type {any} */ n) => n.State !== 'passing');
@@ -27,8 +39,8 @@ function headline({ Needs, NeedsTotal, Last, UnhealthyNodesTotal }) {
     .filter((/** @type {any} */ m) => m.Cause?.Service === n.Service)
     .reduce((/** @type {number} */ sum, /** @type {any} */ m) => sum + (m.Group ? 0 : 1) + after(m), 0);
   const root = bad.find(after);
-  const all = Math.max(bad.length, NeedsTotal - Needs.length + bad.length || 0);
-  const title = count(all, 'unhealthy service');
+  const { unhealthy, warnings } = serviceCounts({ Needs, NeedsTotal });
+  const title = [unhealthy && count(unhealthy, 'unhealthy service'), warnings && `${count(warnings, 'service')} with a warning`].filter(Boolean).join(', ');
   const hurt = root && count(after(root), 'dependent service');
   if (!root) return [title, null];
   // A dependent can lose an instance before its dependency does.
@@ -257,7 +269,7 @@ export function overview() {
     <div>
       <div class="head"><h1>${title}</h1>${more && html`<p class="lead">${more}</p>`}${limited}</div>
       ${problems()}
-      ${problemCount() > 0 && needs.length > 0 && html`<h2>Unhealthy services</h2>`}
+      ${problemCount() > 0 && needs.length > 0 && html`<h2>${serviceCounts(o).unhealthy ? 'Unhealthy services' : 'Services with a warning'}</h2>`}
       ${failureGroups(o)}
       ${needs.length > 0 && needed(needs, o.NeedsTotal, o.Lookups)}
       ${gracePeriodNote(o)}
@@ -277,5 +289,9 @@ export function overview() {
     <aside><h2>${past() ? 'Preceding' : 'Recent'} events</h2>${events(26)}</aside>
   </div>`;
 }
-/** How many services need somebody, for the title of the window. */
-export const alarms = () => /** @type {any} */ (read('x/overview', { now: true }).data)?.NeedsTotal || 0;
+/** Returns the count of listed services for the title of the window, or ''. */
+export function alarms() {
+  const { unhealthy, warnings } = serviceCounts(read('x/overview', { now: true }).data);
+  if (unhealthy) return `${unhealthy} unhealthy`;
+  return warnings ? `${warnings} with a warning` : '';
+}

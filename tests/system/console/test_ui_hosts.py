@@ -77,6 +77,18 @@ def test_open_overview_lists_a_service_after_its_grace_period(server, browser, t
     assert "Not listed yet" not in browser.text("main")
 
 
+@pytest.mark.usefixtures("open_console")
+def test_service_with_only_a_warning_is_not_counted_as_unhealthy(server, browser):
+    ui = Console(browser, server(config=UI_ENABLED))
+    register(ui.server, "host-1", "mail", 1, "warning")
+    ui.load()
+    ui.wait_text("1 service with a warning", "h1")
+    assert "unhealthy" not in browser.text("h1") + browser.run("document.title")
+    register(ui.server, "host-2", "web", 1, "critical")
+    ui.wait_text("1 unhealthy service, 1 service with a warning", "h1")
+    browser.wait("document.title.startsWith('1 unhealthy')")
+
+
 def test_large_outage_keeps_the_rows_short(ui, browser):
     platform = Platform(ui.server)
     for number in range(20):
