@@ -4,8 +4,10 @@ import pytest
 
 from tests.support.browser import element
 from tests.support.harness import MANAGEMENT_TOKEN
+from tests.support.pki import Pki
 from tests.system.console.helpers import create_policy
-from tests.system.console.ui import register
+from tests.system.console.ui import UI_ENABLED, Console, register
+from tests.system.tls.helpers import https_config, https_port
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
 
@@ -111,3 +113,24 @@ def test_servers_screen_needs_no_login(ui, browser):
     assert browser.text("h1") == "Servers"
     ui.wait_text("this server", "main")
     ui.assert_no_errors()
+
+
+@only_healthy
+@pytest.mark.usefixtures("open_console")
+def test_login_and_a_suggested_rule_over_https(server, browser, release_binary, tmp_path):
+    pki = Pki(release_binary, tmp_path / "pki")
+    node = server(acl=True, config={**UI_ENABLED, **https_config(pki.stanza(pki.server))})
+    node.put("/v1/kv/app/mode", "fast")
+    ui = Console(browser, node)
+    ui.url = f"https://127.0.0.1:{https_port(node)}/ui/"
+    browser.send("Security.setIgnoreCertificateErrors", ignore=True)  # it lacks the test's CA
+    rules, suggestion = 'node_prefix "" { policy = "read" }', 'key "app/mode" { policy = "read" }'
+
+    ui.load("#/keys/app/mode")
+    assert browser.text("h1") == "Log in"
+    ui.submit_token(node.create_token(rules))
+    ui.wait_text(suggestion)
+    ui.load("#/keys/app/mode")
+    ui.submit_token(node.create_token(f"{rules} {suggestion}"))
+    ui.wait_text("fast")
+    ui.wait_live()
