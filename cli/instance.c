@@ -82,7 +82,7 @@ void instance_add_reason(struct buf *out, const json_t *entry)
         buf_add_str(out, "node unreachable");
     } else if (instance_check_is_pending(check)) {
         const bool is_script = strcmp(object_str(check, "Type"), "script") == 0;
-        buf_printf(out, "%scheck pending: not run yet%s", is_of_node ? "node: " : "",
+        buf_printf(out, "%scheck pending: no result yet%s", is_of_node ? "node: " : "",
                    is_script ? ", or failed without output" : "");
     } else {
         buf_printf(out, "%s%s%s%.*s%s", is_of_node ? "node: " : "", name,

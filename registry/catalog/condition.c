@@ -88,8 +88,8 @@ struct slice reg_check_line(const struct reg_check *c)
 {
     if (reg_check_has_not_run(c)) {
         /* A script that fails silently leaves the record unchanged. */
-        return slice_is(c->type, "script") ? SLICE_LIT("not run yet, or failed without output")
-                                           : SLICE_LIT("not run yet");
+        return slice_is(c->type, "script") ? SLICE_LIT("no result yet, or failed without output")
+                                           : SLICE_LIT("no result yet");
     }
     const struct slice said = without_target(first_line(c->output));
     const struct slice noted = first_line(c->notes);

@@ -409,8 +409,8 @@ def test_missing_dns_token(server):
 
 def test_check_that_has_not_run_yet(node):
     node.put(REGISTER, {**WEB, "Check": {"Name": "Ready", "TTL": "1h", "Notes": "See the wiki"}})
-    assert "check pending: not run yet" in explain_row(node)
-    assert "check pending: not run yet" in node.output("catalog", "instances", "web")
+    assert "check pending: no result yet" in explain_row(node)
+    assert "check pending: no result yet" in node.output("catalog", "instances", "web")
     node.put("/v1/agent/check/fail/service:web-1?note=db+down")
     assert "Ready: db down" in node.output("catalog", "instances", "web")
     assert "check failing: db down" in explain_row(node)

@@ -109,7 +109,7 @@ def test_moved_instance_has_one_history_and_keeps_flapping(cluster):
     report("passing")
     (row,) = instances(leader)
     assert row["Node"] == second.name
-    reasons = ["not run yet", "passing", "critical", "passing", "critical", "passing"]
+    reasons = ["no result yet", "passing", "critical", "passing", "critical", "passing"]
     assert [step[2] for step in row["History"]] == reasons
     assert leader.get("/v1/x/service/web")["Flaps"] == 5
 

@@ -73,8 +73,8 @@ def test_critical_node_without_instances_is_listed(server):
 def test_reason_of_a_check_that_has_not_run_and_of_json_output(server):
     node = server()
     node.put(REGISTER, {"Name": "web", "Check": {"TTL": "1h", "Notes": "Checks the database"}})
-    assert node.get("/v1/x/overview")["Needs"][0]["Why"] == "not run yet"
-    assert column(node, "instances?service=web", "Why") == ["not run yet"]
+    assert node.get("/v1/x/overview")["Needs"][0]["Why"] == "no result yet"
+    assert column(node, "instances?service=web", "Why") == ["no result yet"]
 
     output = json.dumps({"status": "DOWN", "db": {"error": "database is down"}}, indent=2)
     node.put("/v1/agent/check/update/service:web", {"Status": "critical", "Output": output})

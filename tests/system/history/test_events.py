@@ -471,7 +471,7 @@ def test_entries_name_their_subject_and_their_real_cause(server):
     register_passing(node, 2, "10.0.0.2")
     check = {"Name": "Disk", "Notes": "call ops", "TTL": "10m", "ServiceID": "web-2"}
     node.put("/v1/agent/check/register", check)
-    assert (latest_event(node)["To"], latest_event(node)["Why"]) == ("critical", "not run yet")
+    assert (latest_event(node)["To"], latest_event(node)["Why"]) == ("critical", "no result yet")
 
 
 def test_json_check_output_has_a_short_form(server):

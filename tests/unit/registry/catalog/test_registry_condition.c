@@ -125,8 +125,8 @@ static void test_check_without_a_result(void **state)
         uint64_t status_index; /* the check was created at 5 */
         const char *line;
     } cases[] = {
-        {"http", "critical", "", 5, "not run yet"},
-        {"script", "critical", "", 5, "not run yet, or failed without output"},
+        {"http", "critical", "", 5, "no result yet"},
+        {"script", "critical", "", 5, "no result yet, or failed without output"},
         {"http", "critical", "refused", 5, "refused"},
         {"ttl", "critical", "", 7, "the notes"},
         {"ttl", "warning", "", 5, "the notes"},
