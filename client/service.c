@@ -42,8 +42,13 @@ static bool key_good(const char *key, size_t n)
 
 static int add_meta(json_t *meta, const char *key, const char *value, struct rollcall_error *e)
 {
-    if (json_object_get(meta, key) != NULL || json_object_size(meta) == SERVICE_META_MAX) {
-        return fail(e, ROLLCALL_EINVAL, "meta \"%s\": given twice, or more than %d pairs", key,
+    if (json_object_get(meta, key) != NULL) {
+        return fail(e, ROLLCALL_EINVAL, "meta \"%s\": given twice", key);
+    }
+    if (json_object_size(meta) == SERVICE_META_MAX) {
+        return fail(e, ROLLCALL_EINVAL,
+                    "the service has more than %d meta entries, where each route and the warm-up "
+                    "count as one; remove some, or join several routes in one line with ';'",
                     SERVICE_META_MAX);
     }
     if (strlen(value) > SERVICE_META_VALUE_MAX ||
@@ -340,7 +345,7 @@ static int set_checks(struct service *s,
 
 int service_init(struct service *s, const struct rollcall_service *given, struct rollcall_error *e)
 {
-    struct rollcall_service from;
+    struct rollcall_service from = {.size = 0};
     *s = (struct service){.body = NULL};
     int rc = take_struct(&from, given, e);
     if (rc != 0) {

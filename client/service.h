@@ -36,8 +36,8 @@ struct service {
     bool has_stamp; /* its Meta has the stamp of client/ownership.h */
 };
 
-/* Check and copy @from. ROLLCALL_EINVAL: @e names the field; nothing is to be freed then. */
-int service_init(struct service *s, const struct rollcall_service *from, struct rollcall_error *e);
+/* Check and copy @given. ROLLCALL_EINVAL: @e names the field; nothing is to be freed then. */
+int service_init(struct service *s, const struct rollcall_service *given, struct rollcall_error *e);
 void service_fini(struct service *s);
 
 /* Adds the @stamp of client/ownership.h to the Meta of @s, or a warning if the Meta is full. */

@@ -65,7 +65,7 @@ static void registration_log(struct rollcall_registration *r,
         [NOTICE_OTHER_HOST] =
             {"", " is registered only for another host, registering it again for this one"},
         [NOTICE_DISPLACED] = {"another host has replaced ",
-                              " again, retrying in 30 s; give each host its own ID"},
+                              " again, retrying after a pause; give each host its own ID"},
         [NOTICE_OVERWRITTEN] = {"", " was overwritten by an older process, registering it again"},
         [NOTICE_TAKEN_OVER] = {"a newer process has registered ", ", pausing its updates here"},
         [NOTICE_TAKEN_OVER_IN_DRAIN] = {"a newer process has taken over ",

@@ -307,6 +307,24 @@ static void bad_definitions_are_refused_by_name(void **state)
     }
 }
 
+static void too_many_meta_entries_and_routes_name_their_shared_limit(void **state)
+{
+    (void)state;
+    char pairs[SERVICE_META_MAX][8];
+    const char *meta[SERVICE_META_MAX + 1] = {NULL};
+    for (unsigned i = 0; i < SERVICE_META_MAX; i++) {
+        (void)snprintf(pairs[i], sizeof pairs[i], "k%u=v", i);
+        meta[i] = pairs[i];
+    }
+    const struct rollcall_service from = {
+        .size = sizeof from, .name = "a", .meta = meta, .routes = LIST("GET /a")};
+    struct service s;
+    struct rollcall_error e = {""};
+    assert_int_equal(service_init(&s, &from, &e), ROLLCALL_EINVAL);
+    assert_non_null(strstr(e.text, "more than 64 meta entries, where each route"));
+    assert_null(strstr(e.text, "twice"));
+}
+
 static void routes_are_checked_word_by_word(void **state)
 {
     (void)state;
@@ -367,6 +385,7 @@ int main(void)
         cmocka_unit_test(bad_definitions_are_refused_by_name),
         cmocka_unit_test(a_route_needs_no_id),
         cmocka_unit_test(ambiguous_routes_get_a_warning),
+        cmocka_unit_test(too_many_meta_entries_and_routes_name_their_shared_limit),
         cmocka_unit_test(routes_are_checked_word_by_word),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
