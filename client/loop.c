@@ -18,19 +18,14 @@
 
 #include "base/clock.h"
 #include "base/clock_boot.h"
-#include "base/net/readiness.h"
 #include "base/thread.h"
 #include "client/exit.h"
 #include "client/fail.h"
 #include "client/fork_guard.h"
+#include "client/loop_private.h"
 
 enum { REST_FIRST_MS = 50, REST_MAX_MS = 10000, LEASE_TICK_MS = 200 };
-enum { PROBE_INTERVAL_MS = 3000, UNPROBED_MAX_MS = 8000 };
-
-static struct task *task_of(struct list *link)
-{
-    return container_of(link, struct task, link);
-}
+enum { UNPROBED_MAX_MS = 8000 };
 
 static void resume_work(struct loop *l)
 {
@@ -78,8 +73,7 @@ static void forget_kept(struct loop *l, unsigned i)
     memmove(&l->kept[i], &l->kept[i + 1], (l->n_kept - i) * sizeof l->kept[0]);
 }
 
-/* An idle one; none when there is none. */
-static struct connection take_kept(struct loop *l, uint64_t server)
+struct connection loop_take_connection(struct loop *l, uint64_t server)
 {
     for (unsigned i = 0; i < l->n_kept; i++) {
         if (l->kept[i].server == server) {
@@ -91,7 +85,7 @@ static struct connection take_kept(struct loop *l, uint64_t server)
     return NO_CONNECTION;
 }
 
-static void keep(struct loop *l, struct connection c, uint64_t server)
+void loop_keep_connection(struct loop *l, struct connection c, uint64_t server)
 {
     if (l->n_kept == KEPT_MAX) {
         connection_close(&l->kept[0].connection);
@@ -131,13 +125,12 @@ static struct tls *new_session(struct loop *l, const struct server *to)
     return t;
 }
 
-/* Starts @r in @x, which takes over @c. Returns NULL, or the reason for a failure. */
-static const char *send_request(struct loop *l,
-                                struct exchange *x,
-                                const struct request *r,
-                                const struct server *to,
-                                struct connection c,
-                                uint64_t now_ms)
+const char *loop_send_request(struct loop *l,
+                              struct exchange *x,
+                              const struct request *r,
+                              const struct server *to,
+                              struct connection c,
+                              uint64_t now_ms)
 {
     const char *datacenter = x == &l->probe ? NULL : l->datacenter;
     const bool needs_session = c.fd < 0 && to->name->https;
@@ -166,7 +159,7 @@ static uint64_t rest_ms(struct loop *l, unsigned failures)
     return rest / 2 + rng_below(&l->random, rest / 2 + 1);
 }
 
-static void finish(struct task *t)
+void task_finish_request(struct task *t)
 {
     assert(t->busy);
     exchange_end(&t->x);
@@ -184,7 +177,7 @@ static void leave_server(struct loop *l, uint64_t server)
         struct task *t = task_of(i);
         if (t->busy && t->parked && t->x.server == server) {
             t->due_ms = 0;
-            finish(t);
+            task_finish_request(t);
         }
     }
 }
@@ -232,17 +225,17 @@ static void begin(struct loop *l, struct task *t, uint64_t now_ms)
     t->due_ms = TASK_RESTS;
     t->next_server = 0;
     if (t->kind->ask(t, &to, &r, now_ms)) {
-        struct connection c = t->fresh || r.once ? NO_CONNECTION : take_kept(l, to.id);
+        struct connection c = t->fresh || r.once ? NO_CONNECTION : loop_take_connection(l, to.id);
         t->fresh = false;
         t->once = r.once;
         t->parked = r.limit_ms > REQUEST_TRY_MS && !r.once;
         t->busy = true;
         t->probed = t->parked && r.limit_ms > UNPROBED_MAX_MS;
-        const char *why = send_request(l, &t->x, &r, &to, c, now_ms);
+        const char *why = loop_send_request(l, &t->x, &r, &to, c, now_ms);
         if (why != NULL) {
             server_failed(l, to.id, why);
             task_failed(l, t, ROLLCALL_ETIMEOUT, why, now_ms);
-            finish(t);
+            task_finish_request(t);
         }
     }
     request_fini(&r);
@@ -253,7 +246,7 @@ static void answered(struct loop *l, struct task *t, uint64_t now_ms)
     uint64_t server = t->x.server;
     struct connection c = exchange_take_connection(&t->x);
     if (c.fd >= 0) {
-        keep(l, c, server);
+        loop_keep_connection(l, c, server);
     }
     t->due_ms = TASK_RESTS;
     t->is_preparing = false;
@@ -303,107 +296,18 @@ static void step(struct loop *l, struct task *t, short found, uint64_t now_ms)
             server_failed(l, server, t->x.why);
             task_failed(l, t, t->once && t->x.sent_any ? ROLLCALL_EUNKNOWN : ROLLCALL_ETIMEOUT,
                         t->x.why, now_ms);
-            finish(t);
+            task_finish_request(t);
             if (late) {
                 leave_server(l, server);
             }
             return;
     }
-    finish(t);
-}
-
-/* ---- probes ----
- *
- * A blocking query cannot distinguish an unchanged result from a server that is frozen, unreachable
- * or cut off from the leader. One readiness probe does that for all queries at a server. */
-
-/* Ends the probe of @server. With @leave, its blocking queries start again at the next server.
- * Otherwise, only the queries that have waited for @repeat_ms start again. */
-static void probe_end(struct loop *l,
-                      uint64_t server,
-                      bool leave,
-                      uint64_t repeat_ms,
-                      uint64_t now_ms)
-{
-    exchange_end(&l->probe);
-    if (leave) {
-        servers_failed(&l->servers, server);
-    }
-    for (struct list *i = l->tasks.next; i != &l->tasks; i = i->next) {
-        struct task *t = task_of(i);
-        if (t->busy && t->probed && t->x.server == server) {
-            t->probed_ms = now_ms;
-            if (t->x.active_ms + PROBE_INTERVAL_MS <= now_ms &&
-                (leave || now_ms - t->x.active_ms >= repeat_ms)) {
-                t->due_ms = 0;
-                finish(t);
-            }
-        }
-    }
-}
-
-/* Starts a probe of the server whose turn has come, or lowers *@next_ms to the time of that. */
-static void probe_begin(struct loop *l, uint64_t now_ms, uint64_t *next_ms)
-{
-    uint64_t server = 0;
-    uint64_t due_ms = TASK_RESTS;
-    for (struct list *i = l->tasks.next; i != &l->tasks; i = i->next) {
-        const struct task *t = task_of(i);
-        const uint64_t last_ms = t->probed_ms > t->x.active_ms ? t->probed_ms : t->x.active_ms;
-        if (t->busy && t->probed && last_ms + PROBE_INTERVAL_MS < due_ms) {
-            due_ms = last_ms + PROBE_INTERVAL_MS;
-            server = t->x.server;
-        }
-    }
-    *next_ms = due_ms < *next_ms ? due_ms : *next_ms;
-    if (due_ms > now_ms) {
-        return;
-    }
-    struct server to;
-    struct request r;
-    request_init(&r, "GET", "/v1/status/ready?leader", NULL);
-    if (!servers_find(&l->servers, server, &to) ||
-        send_request(l, &l->probe, &r, &to, take_kept(l, server), now_ms) != NULL) {
-        probe_end(l, server, true, READINESS_NEVER, now_ms);
-    }
-    request_fini(&r);
-}
-
-static void probe_step(struct loop *l, short found, uint64_t now_ms)
-{
-    struct exchange *x = &l->probe;
-    const enum exchange_state state = exchange_step(x, found, now_ms);
-    if (state == EXCHANGE_GOING) {
-        return;
-    }
-    /* A closed connection shows that the server runs. So does the 404 of Consul. */
-    const bool silent =
-        state == EXCHANGE_FAILED && (x->connecting || now_ms >= exchange_deadline(x));
-    const bool not_ready = state == EXCHANGE_DONE && x->answer.http.status >= 500;
-    const bool has_others = servers_count(&l->servers) > 1;
-    const struct connection c =
-        state == EXCHANGE_DONE ? exchange_take_connection(x) : NO_CONNECTION;
-    struct server server;
-    if (c.fd >= 0) {
-        keep(l, c, x->server);
-    }
-    if ((silent || not_ready) && !l->probe_logged &&
-        servers_find(&l->servers, x->server, &server)) {
-        loop_log(l, "the registry server %s %s%s", server.host,
-                 silent ? "does not respond" : "has no leader or is not ready",
-                 has_others ? ", trying another" : "");
-    }
-    l->probe_logged = silent || not_ready;
-    /* Several addresses name the servers themselves, whose queries need no repetition. */
-    const uint64_t repeat_ms = state == EXCHANGE_DONE && !has_others
-                                   ? readiness_repeat_ms(buf_slice(&x->answer.http.body))
-                                   : READINESS_NEVER;
-    probe_end(l, x->server, silent || (not_ready && has_others), repeat_ms, now_ms);
+    task_finish_request(t);
 }
 
 /* ---- the thread ---- */
 
-static void free_task(struct loop *l, struct task *t)
+void loop_free_task(struct loop *l, struct task *t)
 {
     bool *gone = t->gone;
     list_remove(&t->link);
@@ -418,53 +322,19 @@ static void free_task(struct loop *l, struct task *t)
     (void)pthread_cond_broadcast(&l->changed);
 }
 
-static bool is_complete(const struct task *t)
-{
-    return t->completion.is_pending && (t->completion.is_ready || t->closing);
-}
-
-static void cancel_call(struct task *t)
-{
-    struct completion *c = &t->completion;
-    if (c->cancel != NULL) {
-        c->cancel(t);
-    } else {
-        t->closing = true;
-    }
-    c->result.code = fail(&c->result.error, ROLLCALL_ECANCELED, "the client is being freed");
-    c->is_ready = true;
-}
-
-static void deliver_completion(struct loop *l, struct task *t)
-{
-    const struct completion c = t->completion;
-    t->completion.is_pending = false;
-    if (t->closing) {
-        free_task(l, t);
-    }
-    if (c.done != NULL) {
-        loop_callback_begin(l);
-        c.done(c.arg, &c.result);
-        loop_callback_end(l);
-    }
-    if (--l->n_pending == 0 && l->is_canceling) {
-        (void)pthread_cond_broadcast(&l->changed);
-    }
-}
-
 /* Delivers the completions, and frees the tasks that close. */
 static void let_go(struct loop *l)
 {
     for (struct list *i = l->tasks.next; i != &l->tasks;) {
         struct task *t = task_of(i);
         i = i->next;
-        if (l->is_canceling && t->completion.is_pending && !is_complete(t)) {
-            cancel_call(t);
+        if (l->is_canceling && t->completion.is_pending && !completion_is_due(t)) {
+            completion_cancel(t);
         }
-        if (is_complete(t)) {
-            deliver_completion(l, t);
+        if (completion_is_due(t)) {
+            completion_deliver(l, t);
         } else if (t->closing) {
-            free_task(l, t);
+            loop_free_task(l, t);
         }
     }
 }
@@ -478,7 +348,7 @@ static void watch_lease(struct task *t, uint64_t now_ms, uint64_t *next_ms)
     }
     if (clock_boot_ms() >= t->lease_end_ms) {
         if (t->busy) {
-            finish(t);
+            task_finish_request(t);
         }
         t->due_ms = 0;
     }
@@ -503,7 +373,7 @@ static void apply_interruption(struct task *t)
     if (t->interrupted) {
         t->interrupted = false;
         if (t->busy) {
-            finish(t);
+            task_finish_request(t);
         }
         t->due_ms = 0;
     }
@@ -538,7 +408,7 @@ static unsigned begin_and_collect(struct loop *l, uint64_t now_ms, uint64_t *nex
             begin(l, t, now_ms);
             n_throttled += t->is_throttled && t->busy ? 1 : 0;
         }
-        if (t->closing || is_complete(t)) {
+        if (t->closing || completion_is_due(t)) {
             *next_ms = 0;
         } else if (t->busy) {
             t->slot = (int)n;
@@ -549,7 +419,7 @@ static unsigned begin_and_collect(struct loop *l, uint64_t now_ms, uint64_t *nex
         *next_ms = at < *next_ms ? at : *next_ms;
     }
     if (l->probe.server == 0) {
-        probe_begin(l, now_ms, next_ms);
+        loop_probe_begin(l, now_ms, next_ms);
     }
     if (l->probe.server != 0) {
         const uint64_t at = exchange_deadline(&l->probe);
@@ -595,11 +465,11 @@ static void wait_for_something(struct loop *l, unsigned n, uint64_t now_ms, uint
             l->polls[i].revents = 0;
         }
     }
-    resume_work(l);
     uint64_t count;
     if (l->polls[0].revents != 0 && read(l->wake, &count, sizeof count) < 0) {
         assert(errno == EAGAIN || errno == EINTR);
     }
+    resume_work(l);
 }
 
 static void *run(void *arg)
@@ -625,7 +495,7 @@ static void *run(void *arg)
             }
         }
         if (l->probe.server != 0) {
-            probe_step(l, l->polls[1].revents, now_ms);
+            loop_probe_step(l, l->polls[1].revents, now_ms);
         }
     }
     if (l->tls != NULL && openssl_hold()) {
@@ -636,7 +506,7 @@ static void *run(void *arg)
     return NULL;
 }
 
-static void wake(struct loop *l)
+void loop_wake(struct loop *l)
 {
     const uint64_t one = 1;
     ssize_t n = write(l->wake, &one, sizeof one);
@@ -685,7 +555,7 @@ void loop_stop(struct loop *l, uint64_t deadline_ms)
 {
     (void)pthread_mutex_lock(&l->lock);
     l->stopping = true;
-    wake(l);
+    loop_wake(l);
     (void)pthread_mutex_unlock(&l->lock);
     (void)pthread_join(l->thread, NULL);
     exchange_end(&l->probe);
@@ -709,8 +579,7 @@ int loop_usable(struct loop *l, bool waits, struct rollcall_error *e)
     return 0;
 }
 
-/* Call this with the lock. */
-static int add_task(struct loop *l, struct task *t, struct rollcall_error *e)
+int loop_add_task(struct loop *l, struct task *t, struct rollcall_error *e)
 {
     assert(t->kind->ask != NULL && t->kind->answered != NULL && t->kind->failed != NULL);
     assert(!t->closing && !t->busy);
@@ -722,88 +591,29 @@ static int add_task(struct loop *l, struct task *t, struct rollcall_error *e)
     t->slot = -1;
     list_push(&l->tasks, &t->link);
     l->n_tasks++;
-    wake(l);
+    loop_wake(l);
     return 0;
 }
 
 int task_start(struct loop *l, struct task *t, struct rollcall_error *e)
 {
     (void)pthread_mutex_lock(&l->lock);
-    const int rc = add_task(l, t, e);
+    const int rc = loop_add_task(l, t, e);
     (void)pthread_mutex_unlock(&l->lock);
     return rc;
-}
-
-static int check_accepts_calls(const struct loop *l, struct rollcall_error *e)
-{
-    return l->is_canceling ? fail(e, ROLLCALL_ECANCELED, "the client is being freed") : 0;
-}
-
-int task_add_completion(struct task *t, rollcall_done_fn *done, void *arg, struct rollcall_error *e)
-{
-    const int rc = check_accepts_calls(t->loop, e);
-    if (rc == 0) {
-        assert(!t->completion.is_pending);
-        t->completion = (struct completion){
-            .cancel = t->completion.cancel, .is_pending = true, .done = done, .arg = arg};
-        t->loop->n_pending++;
-    }
-    return rc;
-}
-
-int task_start_async(struct loop *l,
-                     struct task *t,
-                     rollcall_done_fn *done,
-                     void *arg,
-                     struct rollcall_error *e)
-{
-    (void)pthread_mutex_lock(&l->lock);
-    int rc = check_accepts_calls(l, e);
-    rc = rc == 0 ? add_task(l, t, e) : rc;
-    rc = rc == 0 ? task_add_completion(t, done, arg, e) : rc;
-    (void)pthread_mutex_unlock(&l->lock);
-    return rc;
-}
-
-int task_close_async(struct task *t, rollcall_done_fn *done, void *arg, struct rollcall_error *e)
-{
-    struct loop *l = t->loop;
-    int rc = loop_usable(l, false, e);
-    if (rc != 0) {
-        return rc;
-    }
-    (void)pthread_mutex_lock(&l->lock);
-    rc = task_add_completion(t, done, arg, e);
-    if (rc == 0) {
-        t->closing = true;
-        wake(l);
-    }
-    (void)pthread_mutex_unlock(&l->lock);
-    return rc;
-}
-
-void loop_cancel_calls(struct loop *l)
-{
-    (void)pthread_mutex_lock(&l->lock);
-    l->is_canceling = true;
-    wake(l);
-    while (l->n_pending > 0) {
-        (void)pthread_cond_wait(&l->changed, &l->lock);
-    }
-    (void)pthread_mutex_unlock(&l->lock);
 }
 
 void task_interrupt(struct task *t)
 {
     t->interrupted = true;
-    wake(t->loop);
+    loop_wake(t->loop);
 }
 
 void task_poke(struct task *t)
 {
     t->due_ms = t->busy ? t->due_ms : 0;
     t->poked = t->busy;
-    wake(t->loop);
+    loop_wake(t->loop);
 }
 
 void task_close(struct task *t)
@@ -814,7 +624,7 @@ void task_close(struct task *t)
     (void)pthread_mutex_lock(&l->lock);
     t->gone = inside ? NULL : &gone;
     t->closing = true;
-    wake(l);
+    loop_wake(l);
     while (!inside && !gone) {
         (void)pthread_cond_wait(&l->changed, &l->lock);
     }
