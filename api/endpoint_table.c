@@ -14,6 +14,7 @@
 #include "api/history/handlers.h"
 #include "api/kubernetes/handlers.h"
 #include "api/migration/handlers.h"
+#include "api/snapshot/agent_report.h"
 #include "api/steps/stepped_write.h"
 #include "api/xds/handlers.h"
 
@@ -591,6 +592,13 @@ const struct api_endpoint api_endpoints[] = {
      .authorize = AUTHORIZE_OWN,
      .flags = API_DC,
      .get = operator_status_get},
+    {.pattern = "/v1/x/snapshot-agents/",
+     .on_client = ON_CLIENT_FORWARDED,
+     .authorize = AUTHORIZE_MANAGE,
+     .write_params = "",
+     .flags = API_DC | API_TAIL,
+     .missing = "Missing snapshot agent name",
+     .put = snapshot_agent_put},
     {.pattern = "/v1/x/gateways",
      .on_client = ON_CLIENT_FORWARDED,
      .authorize = AUTHORIZE_OWN,

@@ -3,9 +3,9 @@
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_mode.h"
 #include "registry/acl/acl_replica.h"
+#include "registry/kv/reserved_keys.h"
 #include "registry/prepared/prepared.h"
 #include "registry/query/members.h"
-#include "registry/routes/route.h"
 
 static bool preconditions_is_management(const json_t *token)
 {
@@ -218,7 +218,7 @@ static const char *preconditions_find_own_data(struct reg_reader *reader)
     reg_iter_end(&all);
     reg_kvs(reader, &all, slice_of(NULL, 0), slice_of(NULL, 0));
     while (found == NULL && reg_kvs_next(&all, &entry)) {
-        found = slice_starts(entry.key, SLICE_LIT(GATEWAY_PREFIX)) ? NULL : "keys";
+        found = kv_is_local_report(entry.key) ? NULL : "keys";
     }
     reg_iter_end(&all);
     return found;

@@ -3,12 +3,15 @@
 #include "agent/status/checks.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "api/gateways/reports/gateway_record.h"
 #include "api/gateways/split_agents.h"
 #include "api/gateways/split_state.h"
 #include "api/kubernetes/sync_report.h"
+#include "api/snapshot/agent_report.h"
 #include "base/clock.h"
+#include "base/duration.h"
 #include "registry/catalog/restore_pending.h"
 #include "registry/core/capacity.h"
 #include "registry/feature.h"
@@ -234,6 +237,34 @@ static void status_check_sync(void *arg, const struct sync_report *sync)
     }
 }
 
+static void status_check_snapshot_agent(void *reader, const struct snapshot_agent_report *agent)
+{
+    struct problem problem = {.source = FROM_STORE};
+    struct buf cause = BUF_INIT;
+    buf_printf(&cause, "The snapshot agent for %s on %s ", agent->path, agent->host);
+    if (agent->error[0] != '\0') {
+        problem.condition = CONDITION_BACKUP_FAILED;
+        buf_printf(&cause, "has failed to save a snapshot: %s", agent->error);
+    } else if (snapshot_agent_is_overdue(reader, agent)) {
+        problem.condition = CONDITION_BACKUP_OLD;
+        buf_add_str(&cause, "has missed a snapshot of its interval of ");
+        duration_format(&cause, agent->interval_ms * 1000000);
+        buf_add_str(&cause,
+                    ". It has stopped, hangs or reaches no server, or its token is rejected");
+    } else {
+        buf_fini(&cause);
+        return;
+    }
+    problem_copy_text(problem.subject, sizeof problem.subject, agent->name);
+    problem_copy_text(problem.cause, sizeof problem.cause, buf_slice(&cause));
+    (void)snprintf(problem.next_step, sizeof problem.next_step,
+                   "Read the log of `rollcall snapshot agent` on that host. If the agent or its "
+                   "directory is retired, run `rollcall kv delete %.*s`.",
+                   SLICE_ARGS(agent->key)); /* it fits */
+    problem_add(&problem);
+    buf_fini(&cause);
+}
+
 static void status_check_migration(struct reg_reader *reader)
 {
     struct reg_migration state;
@@ -292,6 +323,7 @@ void status_check_store(const struct status_options *options,
     status_check_split_agents(reader);
     const struct sync_view syncs = sync_view_of_reader(reader, options->proposer);
     (void)sync_reports_each(&syncs, status_check_sync, NULL); /* nothing is hidden */
+    snapshot_agent_reports_each(reader, status_check_snapshot_agent, reader);
     status_check_migration(reader);
     status_check_queries(options->stats, reader);
     reg_read_end(reader);

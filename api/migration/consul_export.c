@@ -5,10 +5,10 @@
 
 #include "api/migration/consul_export_private.h"
 #include "registry/cluster_session.h"
+#include "registry/kv/reserved_keys.h"
 #include "registry/operator/migration.h"
 #include "registry/prepared/prepared_token.h"
 #include "registry/query/members.h"
-#include "registry/routes/route.h"
 #include "registry/routes/route_split.h"
 
 struct slice export_node_name(struct exporter *x, struct slice node, bool is_exported)
@@ -38,7 +38,7 @@ static void export_keys(struct exporter *x)
     struct kv_object entry = {.is_purged = false};
     reg_kvs(x->reader, &all, slice_of(NULL, 0), slice_of(NULL, 0));
     while (buf_ok(x->writer.out) && reg_kvs_next(&all, &entry.stored)) {
-        if (!slice_starts(entry.stored.key, SLICE_LIT(GATEWAY_PREFIX))) {
+        if (!kv_is_local_report(entry.stored.key)) {
             export_check_split(x, &entry.stored);
             export_record(x, CONSUL_KV, kv_schema, &entry);
         }

@@ -6,6 +6,7 @@
 #include "registry/routes/route_fallback.h"
 
 #define KUBE_KEY_PREFIX "rollcall/kubernetes/"
+#define SNAPSHOT_AGENT_PREFIX "rollcall/snapshot-agents/"
 
 /* Returns true if only the leader may write @key. */
 static inline bool kv_is_reserved(struct slice key)
@@ -13,10 +14,18 @@ static inline bool kv_is_reserved(struct slice key)
     return slice_starts(key, SLICE_LIT(ROUTE_FALLBACK_PREFIX));
 }
 
+/* Returns true if @key describes this cluster, so that a migration neither moves it to Consul nor
+ * expects it there. */
+static inline bool kv_is_local_report(struct slice key)
+{
+    return slice_starts(key, SLICE_LIT(GATEWAY_PREFIX)) ||
+           slice_starts(key, SLICE_LIT(SNAPSHOT_AGENT_PREFIX));
+}
+
 /* Returns true if @key holds a status that Rollcall keeps up to date. */
 static inline bool kv_is_report(struct slice key)
 {
-    return kv_is_reserved(key) || slice_starts(key, SLICE_LIT(GATEWAY_PREFIX)) ||
+    return kv_is_reserved(key) || kv_is_local_report(key) ||
            slice_starts(key, SLICE_LIT(KUBE_KEY_PREFIX));
 }
 

@@ -5,10 +5,10 @@
 #include "registry/acl/acl_local_deletion.h"
 #include "registry/acl/acl_rows.h"
 #include "registry/catalog/write/rows.h"
+#include "registry/kv/reserved_keys.h"
 #include "registry/machine/command_type.h"
 #include "registry/operator/migration.h"
 #include "registry/query/members.h"
-#include "registry/routes/route.h"
 
 static bool migration_node_is_member(struct reg *r, struct slice node)
 {
@@ -88,16 +88,19 @@ void apply_migration(struct reg *r, const struct reg_migration_op *op, struct re
 
 /* ---- one writer for each record ---- */
 
-/* The reports of gateways describe this cluster, so they stay here. */
-static bool migration_kv_is_consuls(const struct reg_kv_op *op)
+/* The reports of gateways and snapshot agents describe this cluster, so they stay here. */
+static bool migration_kv_is_consuls(const struct reg *r, const struct reg_kv_op *op)
 {
-    return op->verb < REG_KV_GET && !slice_starts(op->key, SLICE_LIT(GATEWAY_PREFIX));
+    const bool is_local = r->feature_version >= FEATURE_LOG_AGES
+                              ? kv_is_local_report(op->key)
+                              : slice_starts(op->key, SLICE_LIT(GATEWAY_PREFIX));
+    return op->verb < REG_KV_GET && !is_local;
 }
 
 static bool migration_txn_op_is_consuls(struct reg *r, const struct reg_txn_op *op)
 {
     if (op->kind == REG_TXN_KV) {
-        return migration_kv_is_consuls(&op->kv);
+        return migration_kv_is_consuls(r, &op->kv);
     }
     struct slice node = op->check.node;
     if (op->kind != REG_TXN_CHECK) {
@@ -144,7 +147,7 @@ static bool migration_is_replication(struct reg *r, const struct reg_acl_op *op)
 bool consul_owns_key(struct reg *r, const struct reg_decoded *d)
 {
     (void)r;
-    return migration_kv_is_consuls(&d->kv);
+    return migration_kv_is_consuls(r, &d->kv);
 }
 
 bool consul_owns_txn(struct reg *r, const struct reg_decoded *d)

@@ -311,6 +311,7 @@ def write_requests(values):
             {"Format": "nginx", "Index": 7, "Refused": {"Index": 9, "Error": "no"}},
         ),
         ("PUT", "/v1/routes/gateways/a%20b", {"Format": "nginx"}),
+        ("PUT", "/v1/x/snapshot-agents/backup", {"Interval": "1h", "File": "consul-1.snap"}),
         ("PUT", "/v1/routes/service/web/r", {"Path": "r"}),
         ("DELETE", "/v1/routes/service/web/r?cas=1", None),
         ("PUT", "/v1/x/maintenance?dry-run", {"Service": "web", "Enable": True}),

@@ -26,6 +26,7 @@ from tests.system.datacenters.federation import secondary, settings
 from tests.system.kubernetes.heartbeats import running_sync
 from tests.system.migration.consul_stand_in import ConsulStandIn
 from tests.system.migration.following import follow
+from tests.system.status.problems import wait_counted
 
 pytestmark = [pytest.mark.release, pytest.mark.long, pytest.mark.parallel(4)]
 
@@ -375,6 +376,21 @@ def test_gateway_rejects_routes(metrics, server):
     metrics.record_healthy(node)
     node.put(path, {**report, "Refused": {"Index": 9, "Error": "exit status 1"}})
     until("the metric", lambda: metrics.total(node, "gateways_refused"))
+    metrics.check_alerts()
+
+
+@fires("Problem")
+@pytest.mark.parametrize("condition", ["backup_failed", "backup_old"])
+def test_snapshot_agent_fails_or_stops(metrics, server, tmp_path, condition):
+    node, directory = server(), tmp_path / "backups"
+    metrics.record_healthy(node)
+    fails = condition == "backup_failed"
+    if fails:
+        directory.touch()
+    flags = ("-interval=0", "-expected-interval=1s", f"-local-path={directory}")
+    node.output("snapshot", "agent", *flags, status=int(fails))
+    wait_counted(node, condition, "warning", 1)
+    metrics.record_faulty(node)
     metrics.check_alerts()
 
 

@@ -170,6 +170,7 @@ class Requests:
             "/v1/txn": [[each] for each in txn],
             "/v1/x/deregister": undo + acts[:1],
             "/v1/x/maintenance": acts,
+            "/v1/x/snapshot-agents/": [{"Interval": "1h"}],
             "/v3/discovery:": [{}, {"resource_names": state.services}],
         }
         return next((b for pattern, b in by_path.items() if re.match(pattern, path)), None)

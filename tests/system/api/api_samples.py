@@ -199,6 +199,7 @@ def bodies(target, session):
         "/v1/query": [query, template, {**query, "Name": "", "Session": session}],
         "/v1/routes/service/": [route, prefix_route],
         "/v1/routes/gateways/": [{"Format": "nginx", "Index": 1, "Since": "2026-01-01T00:00:00Z"}],
+        "/v1/x/snapshot-agents/": [{"Host": "h", "Path": "/p", "Interval": "1h", "File": "f"}],
         "/v1/event/fire/": [{"a": "b"}],
         "/v1/kv/": [{"a": "b"}, prefix_route],
         "/v1/acl/bootstrap": [{"BootstrapSecret": SECRET}],
