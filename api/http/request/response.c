@@ -86,19 +86,28 @@ void response_add_index(const struct request *r, struct answer *a, uint64_t inde
 
 /* ---- Sending ---- */
 
-/* A service that ignores this error runs without a registration. */
+/* A service that ignores this error runs without a registration. A read with ?owner is the periodic
+ * confirmation of a registration (api/agent/owner_confirmation.c). */
 static void response_report_rejection(struct request *r, const struct answer *answer)
 {
     const struct api_endpoint *endpoint = r->pub.endpoint;
-    if ((answer->status == 400 || answer->status == 403 || answer->status == 507) &&
-        endpoint != NULL && (endpoint->flags & API_REGISTERS) != 0 &&
-        (r->pub.server->client == NULL || endpoint->on_client == ON_CLIENT_LOCAL)) {
-        const struct caller caller = api_caller(&r->pub, CALLER_VERIFIED);
-        char client[ACCESS_TEXT];
-        access_text(caller.address, client);
+    if ((answer->status != 400 && answer->status != 403 && answer->status != 507) ||
+        endpoint == NULL || (endpoint->flags & API_REGISTERS) == 0 ||
+        (r->pub.server->client != NULL && endpoint->on_client != ON_CLIENT_LOCAL)) {
+        return;
+    }
+    const struct caller caller = api_caller(&r->pub, CALLER_VERIFIED);
+    char client[ACCESS_TEXT];
+    access_text(caller.address, client);
+    if (endpoint->put != NULL) {
         problem_report(FROM_EVENT, CONDITION_REGISTRATION_REJECTED, slice_str(client),
                        "A registration from %s was rejected with status %d: %.*s", client,
                        answer->status, SLICE_ARGS(buf_slice(&answer->body)));
+    } else if (answer->status == 403 && api_flag(&r->pub, "owner")) {
+        problem_report(FROM_EVENT, CONDITION_REGISTRATION_REJECTED, slice_str(client),
+                       "The process at %s cannot confirm its instance %.*s, so a failed check "
+                       "would stay critical. Its token is rejected: %.*s",
+                       client, SLICE_ARGS(r->pub.tail), SLICE_ARGS(buf_slice(&answer->body)));
     }
 }
 
