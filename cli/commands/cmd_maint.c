@@ -52,16 +52,19 @@ static const char *maint_conflict(const struct maint_values *v, bool service)
 static void add_maintenance(struct buf *out, const json_t *check)
 {
     static const char service[] = "_service_maintenance:";
+    static const char host[] = "_node_maintenance:"; /* of a host without an agent */
     const char *id = object_str(check, "CheckID");
+    const bool is_of_host = strncmp(id, host, sizeof host - 1) == 0;
     if (strcmp(id, "_node_maintenance") == 0) {
         buf_add_str(out, "Node:\n");
         escape_line(out, "  Name:   %s", object_str(check, "Node"));
         escape_line(out, "  Reason: %s", object_str(check, "Notes"));
-    } else if (strncmp(id, service, sizeof service - 1) == 0) {
+    } else if (is_of_host || strncmp(id, service, sizeof service - 1) == 0) {
         buf_add_str(out, "Service:\n");
         escape_line(out, "  ID:     %s", object_str(check, "ServiceID"));
         escape_line(out, "  Reason: %s", object_str(check, "Notes"));
         escape_line(out, "  Node:   %s", object_str(check, "Node"));
+        buf_add_str(out, is_of_host ? "  Scope:  all instances of its host\n" : "");
     } else {
         return;
     }

@@ -135,6 +135,17 @@ def test_maint_keeps_the_periods_of_the_console(server):
     assert passing(node) == ["n1/web"]
 
 
+def test_maint_lists_the_maintenance_of_a_host(server):
+    node = server()
+    host = "127.0.0.7"
+    for name in ("web", "db"):
+        node.put(REGISTER, {"Name": name, "Address": host}, source=host)
+    node.put("/v1/agent/maintenance?enable=true&reason=kernel", source=host)
+    listed = node.output("maint")
+    assert "ID:     web" in listed and "ID:     db" in listed
+    assert listed.count("Reason: kernel") == listed.count("all instances of its host") == 2
+
+
 def test_maint_names_the_ways_to_end_the_maintenance_of_a_host(server):
     node = server()
     host = "127.0.0.7"
