@@ -322,10 +322,14 @@ static int run_child(struct lock_run *r, const sigset_t *set)
 static int lock_release(struct lock_run *r)
 {
     struct errmsg e = {""};
-    if (lock_client_release(&r->lock, &e) != 0) {
+    /* The session's TTL releases the lock too, and a supervisor may be waiting for this exit. */
+    r->lock.is_giving_up = lease_is_older(r, KEY_LOCK_LEASE_MS);
+    int rc = lock_client_release(&r->lock, &e);
+    if (rc != 0) {
+        r->lock.is_giving_up |= rc == E_CONN;
         return cli_error("Lock release failed: %s", e.text);
     }
-    int rc = lock_client_delete_key(&r->lock, &e);
+    rc = lock_client_delete_key(&r->lock, &e);
     if (rc != 0 && rc != E_BUSY) {
         return cli_error("Lock cleanup failed: %s", e.text);
     }

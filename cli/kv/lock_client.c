@@ -109,7 +109,7 @@ static int attempt_timeout_s(const struct lock_client *client, bool polled, unsi
     if (polled) {
         return addresses > 1 && client->failures < addresses ? FAILOVER_S : SLOW_SERVER_S;
     }
-    return attempts_left > 1 ? FAILOVER_S : LAST_SERVER_S;
+    return attempts_left > 1 || client->is_giving_up ? FAILOVER_S : LAST_SERVER_S;
 }
 
 static int send_with_failover(struct key_lock *lock,
@@ -122,7 +122,8 @@ static int send_with_failover(struct key_lock *lock,
     struct buf target = BUF_INIT;
     const int wait_s = format_target(client, request, &target);
     int rc = buf_ok(&target) ? E_CONN : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-    const unsigned attempts = client->n_servers > 1 ? client->n_servers : SINGLE_ADDRESS_ATTEMPTS;
+    const unsigned attempts =
+        client->n_servers > 1 || client->is_giving_up ? client->n_servers : SINGLE_ADDRESS_ATTEMPTS;
     for (unsigned left = request->polled ? 1 : attempts; rc == E_CONN && left > 0; left--) {
         const int timeout_s = wait_s + attempt_timeout_s(client, request->polled, left);
         rc = send_to_current(client, request, target.p, timeout_s, &answer, e);

@@ -35,6 +35,8 @@ struct lock_client {
      * a shorter TTL, and the holder calls lock_client_acquire() again to renew it, and after an
      * error. */
     bool fenced;
+    /* The servers have stopped responding, so each gets one short attempt. It may be set later. */
+    bool is_giving_up;
     /* private */
     struct semaphore semaphore; /* with a limit of 1, only its member `lock` is used */
     struct http_server servers[HTTP_SERVERS_MAX];

@@ -28,6 +28,7 @@ class Gateway(http.server.ThreadingHTTPServer):
     def __init__(self, target):
         super().__init__(("127.0.0.1", 0), GatewayHandler)
         self.target, self.fault, self.renewals = target, None, 0
+        self.unanswered = []
         self.closing = threading.Event()
         self.address = f"127.0.0.1:{self.server_port}"
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
@@ -41,6 +42,7 @@ class GatewayHandler(http.server.BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         status, index, text = 500, "0", b"No cluster leader"
         if self.server.fault == "hang":
+            self.server.unanswered.append(self.path)
             self.server.closing.wait()
             return
         if not self.server.fault:
@@ -136,6 +138,18 @@ def test_suspension_beyond_the_lease_kills_the_program(server, gateway, lock, tm
     address.fault = "hang"
     clocks.shift(suspended_s=3600)
     until("the program to exit", lambda: not holder.running())
+
+
+@pytest.mark.ci
+def test_expired_holder_does_not_insist_on_a_release(server, gateway, lock, tmp_path):
+    node, clocks = server(), Clocks(tmp_path)
+    address = gateway(node)
+    holder = lock(node, PLAIN, via=[address], env=clocks.env).wait_started()
+    address.fault = "hang"
+    clocks.shift(suspended_s=3600)
+    assert holder.process.wait(60) == 1
+    for request in ("release=", "/session/destroy/"):
+        assert sum(request in path for path in address.unanswered) <= 1
 
 
 def test_program_does_not_outlive_a_killed_command(server, lock):
