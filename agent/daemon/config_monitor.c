@@ -208,6 +208,7 @@ static enum verdict monitor_load(const struct config_monitor *monitor,
         verdict = rc == 0 ? VERDICT_VALID : VERDICT_INVALID;
         if (rc != 0 && !found.is_of_restart) {
             monitor_describe(&monitor->sources, &c, e.text, &found.cause);
+            found.error = e;
             found.may_be_external = load_rc != E_INVAL && load_rc != E_TOOBIG;
         }
         *finding = found;
@@ -284,14 +285,16 @@ void config_monitor_verify(struct config_monitor *monitor)
     pthread_mutex_unlock(&monitor->lock);
 }
 
-static void monitor_on_rejected_reload(struct config_monitor *monitor)
+static void monitor_on_rejected_reload(struct config_monitor *monitor, const char *error)
 {
     monitor->fingerprint = monitor_fingerprint(monitor);
     /* A start can accept files that a reload rejects, so they need their own check. */
     const enum verdict verdict = monitor_load(monitor, &monitor->last);
     const bool is_invalid =
         verdict == VERDICT_UNKNOWN ? monitor->findings > 0 : verdict == VERDICT_INVALID;
-    const bool has_cause = is_invalid && !monitor->last.is_of_restart;
+    /* A start can also fail for a setting that the reload has ignored. */
+    const bool has_cause = is_invalid && !monitor->last.is_of_restart &&
+                           strstr(error, monitor->last.error.text) != NULL;
     /* The reload's own error can quote the configuration, so it stays on this host. */
     problem_report(FROM_COMPONENT, CONDITION_RELOAD_FAILED, SLICE_LIT(""),
                    "The last reload has rejected the configuration%s%s", has_cause ? ": " : ". ",
@@ -305,12 +308,12 @@ static void monitor_on_rejected_reload(struct config_monitor *monitor)
     problem_clear(CONDITION_CONFIG_INVALID, SLICE_LIT(""));
 }
 
-void config_monitor_on_reload(struct config_monitor *monitor, bool is_rejected)
+void config_monitor_on_reload(struct config_monitor *monitor, const char *error)
 {
     pthread_mutex_lock(&monitor->lock);
-    monitor->is_reload_failure = is_rejected;
-    if (is_rejected) {
-        monitor_on_rejected_reload(monitor);
+    monitor->is_reload_failure = error != NULL;
+    if (error != NULL) {
+        monitor_on_rejected_reload(monitor, error);
     } else if (monitor->findings > 0) {
         monitor_check(monitor, 1); /* a reload ignores some settings that a start rejects */
     }

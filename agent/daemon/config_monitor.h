@@ -16,6 +16,7 @@ struct daemon;
 struct config_finding {
     bool may_be_external; /* it can change without a change of the fingerprint */
     bool is_of_restart;   /* restart_check() has found the error */
+    struct errmsg error;  /* as a start would print it; it must stay on this host */
     struct errmsg cause;  /* the error, without secrets */
 };
 
@@ -46,8 +47,9 @@ void config_monitor_check(struct config_monitor *monitor);
  * server. Any thread may call it. */
 void config_monitor_verify(struct config_monitor *monitor);
 
-/* Call it after a reload has read the files. If @is_rejected, it reports reload_failed. */
-void config_monitor_on_reload(struct config_monitor *monitor, bool is_rejected);
+/* Call it after a reload has read the files. @error is NULL if it has accepted them. Otherwise the
+ * function reports reload_failed. */
+void config_monitor_on_reload(struct config_monitor *monitor, const char *error);
 
 /* Loads the files now, and returns true if a start would reject them. @cause then names the file
  * and the key as far as they are known, and contains no value. If the process lacks memory or file

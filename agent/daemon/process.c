@@ -182,12 +182,12 @@ static enum reload_result process_reload(const struct config_sources *from, stru
     if (rc != 0) {
         const struct errmsg cause = e;
         (void)err_set(&e, rc, "%.480s. No changes were applied", cause.text);
-        config_monitor_on_reload(&config_monitor, true);
+        config_monitor_on_reload(&config_monitor, cause.text);
     } else {
         problem_clear(CONDITION_RELOAD_FAILED, SLICE_LIT("")); /* a task reports a later error */
         size_t n = c.definitions.n;
         rc = daemon_commit_reload(d, &c, &e);
-        config_monitor_on_reload(&config_monitor, false);
+        config_monitor_on_reload(&config_monitor, NULL);
         if (rc == 0) {
             log_info("agent", "Configuration reloaded: definitions=%zu", n);
         }

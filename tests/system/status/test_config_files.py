@@ -61,6 +61,16 @@ def test_invalid_files_are_listed_until_they_are_corrected(pair, directory):
     assert "applied" not in node.get("/v1/catalog/node/host")["Node"]["Meta"]
 
 
+def test_a_failed_reload_names_no_unrelated_cause(server):
+    node = server()
+    node.config["bind_addr"] = '{{ GetInterfaceIP "lo" | nonsense }}'  # only a start reads it
+    node.config["watches"] = [{"type": "services", "args": ["true"]}]
+    node.write_config()
+    assert "watches" in node.request("PUT", "/v1/agent/reload").text
+    assert "bind_addr" not in wait_problem(node, "reload_failed")["Cause"]
+    assert "bind_addr" in wait_problem(node, "config_invalid")["Cause"]
+
+
 @pytest.mark.long
 def test_a_failed_reload_does_not_resolve_the_problem(server):
     node = server()
