@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/stat.h>
 
 #include "agent/daemon/state.h"
@@ -38,6 +39,15 @@ static bool restart_keeps_directory(const struct datadir *dir, const char *next)
 
 static int restart_check_place(const struct daemon *d, const struct config *next, struct errmsg *e)
 {
+    if (!next->server) {
+        return err_set(e, E_INVAL,
+                       "server has changed. Set it to true again. To make this host a client "
+                       "agent, first run `rollcall leave`");
+    }
+    if (next->node_id != NULL && strcasecmp(next->node_id, d->id->node_id) != 0) {
+        return err_set(e, E_INVAL, "node_id has changed. Remove it, or set it to %s",
+                       d->id->node_id);
+    }
     if (strcmp(next->datacenter, d->config->datacenter) != 0) {
         return err_set(e, E_INVAL,
                        "datacenter has changed. Set it to %s again. To rename the datacenter, "

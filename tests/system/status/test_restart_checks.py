@@ -77,6 +77,20 @@ def test_another_datacenter_or_data_directory_is_reported(server, tmp_path):
     assert verify(node)
 
 
+def test_another_role_or_node_id_is_reported(server):
+    node = server()
+    node_id = node.get("/v1/agent/self")["Config"]["NodeID"]
+    assert_edits_reported(
+        node,
+        [
+            ({"server": False, "bootstrap_expect": None}, "server has changed"),
+            ({"node_id": "11111111-1111-1111-1111-111111111111"}, "node_id has changed", node_id),
+        ],
+    )
+    edit(node, {"node_id": node_id.upper()})
+    assert verify(node)
+
+
 def test_an_incompatible_server_key_is_reported(server):
     node = server(config={"encrypt": KEY, "encrypt_servers": OLD})
     values = [NEW, f"{NEW},{OLD}", None]
