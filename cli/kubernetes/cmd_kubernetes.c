@@ -272,6 +272,10 @@ static void kubernetes_print_cluster(struct buf *out, const json_t *status)
     {
         escape_line(out, "Warning:    %s: %s", name, kube_str(value));
     }
+    if (object_int(status, "WarningCount") > 0) {
+        escape_line(out, "Warning:    %lld Services have warnings in total",
+                    object_int(status, "WarningCount"));
+    }
 }
 
 static void kubernetes_print_clusters(struct buf *out, const json_t *clusters)

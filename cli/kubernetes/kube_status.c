@@ -1,6 +1,7 @@
 /* The stored status has the members Node, Services, Instances, ErrorCount and Errors, and either
- * Heartbeat or Once. ExpireAfter and Warnings are optional. While the active process cannot read
- * Kubernetes or write the instances, the status also has OutdatedSince and OutdatedReason. */
+ * Heartbeat or Once. ExpireAfter and Warnings are optional, and so is WarningCount, which shows
+ * that Warnings is incomplete. While the active process cannot read Kubernetes or write the
+ * instances, the status also has OutdatedSince and OutdatedReason. */
 #include "cli/kubernetes/kube_status.h"
 
 #include <stdio.h>
@@ -201,6 +202,10 @@ json_t *kube_status_new(const struct kube_catalog *catalog,
                            "ErrorCount", (json_int_t)json_object_size(errors), "Errors"));
     status_add_messages(status, "Errors", errors);
     status_add_messages(status, "Warnings", catalog->warnings);
+    const size_t warnings = json_object_size(catalog->warnings);
+    if (warnings > MESSAGES_MAX) {
+        kube_set(status, "WarningCount", json_integer((json_int_t)warnings));
+    }
     json_decref(errors);
     return status;
 }

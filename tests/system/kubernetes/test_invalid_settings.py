@@ -135,6 +135,15 @@ def test_annotations_without_effect_are_reported_and_change_nothing(server, api)
     assert definitions(node, "warmup")["p"]["Meta"]["warmup"] == "60"
 
 
+def test_status_counts_the_warnings_that_it_omits(server, api):
+    node = server()
+    for number in range(101):
+        add_service(api, f"typo-{number}", {PREFIX + "service-tgas": "v2"})
+    once(node, api)
+    assert len(status(node)["Warnings"]) == 100
+    assert "101 Services have warnings" in node.output("kubernetes", "status", status=2)
+
+
 def test_misspelled_selection_is_reported_and_selects_nothing(server, api):
     node = server()
     with Sync(node, api.flags) as sync:
