@@ -93,8 +93,8 @@ struct local_node {
     struct local_table table;
     uint64_t sequence;
     uint64_t started_ms;       /* of the first step */
-    uint64_t offline_ms;       /* the total length of the past times without a usable catalog */
-    uint64_t offline_since_ms; /* the start of the present such time, or 0 */
+    uint64_t offline_ms;       /* the total length of earlier periods without a usable catalog */
+    uint64_t offline_since_ms; /* the start of the current such period, or 0 */
     uint64_t now_ms;           /* of the last step or proposal */
     int64_t wall_offset_ms;    /* the wall clock minus now_ms */
     struct hash_map ttls_left; /* see local_node_take_ttls() */

@@ -83,7 +83,7 @@ static void directory_renew(struct directory *directory, struct wan_member *memb
 {
     const uint64_t removed_ms =
         wan_removals_take(&directory->removals, wan_server_key(&member->server));
-    member->since_ms = MAX(member->since_ms, removed_ms);
+    member->last_removal_ms = MAX(member->last_removal_ms, removed_ms);
 }
 
 /* Returns the member with the name of @server, which is added if necessary, or NULL at a limit. */
@@ -226,7 +226,7 @@ static void directory_adopt(struct directory *directory,
     }
     if (!member->alive || memcmp(member->cluster, identity->cluster, AGENT_CLUSTER_ID) != 0) {
         member->server = identity->server;
-        member->since_ms = 0; /* the report may be older than a removal */
+        member->last_removal_ms = 0; /* the report may be older than a removal */
         member->removed = false;
         member_set_address(member, identity->server.host, identity->server.port);
         memcpy(member->cluster, identity->cluster, AGENT_CLUSTER_ID);
@@ -353,7 +353,7 @@ static void directory_learn_removals(struct directory *directory, struct slice r
     struct rd in = rd_of(removals);
     for (unsigned i = 0; i < WAN_REMOVALS_MAX && wan_removal_next(&in, &removal); i++) {
         struct wan_member *member = directory_find_key(directory, removal.server);
-        if (member != NULL && (member->alive || member->since_ms >= removal.at_ms ||
+        if (member != NULL && (member->alive || member->last_removal_ms >= removal.at_ms ||
                                directory_is_local(directory, member))) {
             continue;
         }
@@ -404,7 +404,7 @@ int directory_forget(struct directory *directory, struct slice wan_name)
         if (slice_ieq(wan_name, slice_str(name))) {
             member->removed = !member->alive;
             if (member->removed) {
-                const uint64_t at_ms = MAX(directory->now_ms, member->since_ms + 1);
+                const uint64_t at_ms = MAX(directory->now_ms, member->last_removal_ms + 1);
                 wan_removals_add(&directory->removals,
                                  (struct wan_removal){wan_server_key(&member->server), at_ms});
             }
@@ -462,7 +462,7 @@ void directory_sweep(struct directory *directory)
 
 /* ---- the stored form ---- */
 
-/* An empty datacenter name ends the servers. The key, `since_ms` and cluster ID of each follow as
+/* An empty datacenter name ends the servers. The key, last removal and cluster ID of each follow as
  * one text, and then the removals. */
 void directory_encode(const struct directory *directory, bool has_identities, struct buf *out)
 {
@@ -472,7 +472,7 @@ void directory_encode(const struct directory *directory, bool has_identities, st
         if (!directory_is_local(directory, member)) {
             wan_server_encode(out, &member->server);
             buf_put_u64(&identities, wan_server_key(&member->server));
-            buf_put_u64(&identities, member->since_ms);
+            buf_put_u64(&identities, member->last_removal_ms);
             buf_add(&identities,
                     member->evidence == WAN_CONFIRMED ? member->cluster : unknown_cluster,
                     AGENT_CLUSTER_ID);
@@ -500,10 +500,10 @@ bool directory_decode(struct directory *directory, struct slice encoded)
     }
     for (struct rd in = rd_of(rd_bytes(&rest)); rd_ok(&in) && rd_left(&in) > 0;) {
         struct wan_member *member = directory_find_key(directory, rd_u64(&in));
-        const uint64_t since_ms = rd_u64(&in) & INT64_MAX;
+        const uint64_t removal_ms = rd_u64(&in) & INT64_MAX;
         const struct slice cluster = rd_raw(&in, AGENT_CLUSTER_ID);
         if (member != NULL && rd_ok(&in)) {
-            member->since_ms = since_ms;
+            member->last_removal_ms = removal_ms;
             memcpy(member->cluster, cluster.p, cluster.len);
             member->evidence = member_is_identified(member) ? WAN_CONFIRMED : WAN_CLAIMED;
         }

@@ -30,7 +30,7 @@ struct wan_member {
     uint8_t cluster[AGENT_CLUSTER_ID]; /* zeros while it is unknown */
     enum wan_evidence evidence;        /* for `cluster` */
     uint8_t primary[AGENT_CLUSTER_ID]; /* the primary datacenter's ID that it reports, or zeros */
-    uint64_t since_ms;                 /* at_ms of the last removal after which it has returned */
+    uint64_t last_removal_ms;          /* at_ms of the last removal after which it has returned */
     bool alive;
     bool has_leader;
     bool is_leader;
