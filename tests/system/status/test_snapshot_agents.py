@@ -11,6 +11,8 @@ import pytest
 from tests.support.clock_shim import Clocks, pass_time
 from tests.support.harness import until
 from tests.support.releases import finalize, switch
+from tests.system.migration.consul_stand_in import ConsulStandIn
+from tests.system.migration.following import follow
 from tests.system.status.problems import problems, wait_healthy, wait_problem, wait_resolved
 
 PREFIX = "rollcall/snapshot-agents/"
@@ -34,7 +36,9 @@ def report(node, name, **fields):
 
 def run_job(node, directory, *flags, interval="1h", **options):
     schedule = ("-interval=0", f"-expected-interval={interval}")
-    return node.output("snapshot", "agent", *schedule, f"-local-path={directory}", *flags, **options)
+    return node.output(
+        "snapshot", "agent", *schedule, f"-local-path={directory}", *flags, **options
+    )
 
 
 def backup_problems(node):
@@ -183,6 +187,24 @@ def test_reports_are_validated_and_limited(node):
     assert node.request("PUT", "/v1/x/snapshot-agents/more", {"Interval": "1h"}).status == 507
     report(node, "agent-0", Error="é" * 1000)
     assert wait_problem(node, "backup_failed")["Cause"].endswith("éé")
+
+
+@pytest.mark.ci
+def test_every_server_lists_a_report_from_a_client_agent(cluster, client_agent, tmp_path):
+    servers = cluster()
+    run_job(client_agent(servers), tmp_path / "volume/backups", status=1)
+    for node in servers:
+        assert backup_problems(node) == ["backup_failed"]
+
+
+@pytest.mark.ci
+def test_reports_continue_during_a_migration(server, tmp_path):
+    node = server(acl=True)
+    run_job(node, tmp_path / "backups")
+    with ConsulStandIn(tmp_path / "fence") as consul:
+        follow([node], consul)
+        report(node, "other", Error="full")
+        wait_problem(node, "backup_failed", Subject="other")
 
 
 @pytest.mark.ci
