@@ -66,8 +66,8 @@ class SetupMachine(Machine):
         for name in ("rollcall", "rollcall.d", "rollcall-agent.d"):
             shutil.rmtree(self.path(f"/etc/{name}"), ignore_errors=True)
 
-    def run(self, *command, stdin=""):
-        """Run a command that must succeed, as root in /root. Return its output."""
+    def run(self, *command, stdin="", allowed_error=None):
+        """Run a command as root in /root, and return its output. Other errors fail the test."""
         done = subprocess.run(
             [*self.node.prefix, *command],
             env={"PATH": os.environ["PATH"], **self.clocks.env},
@@ -78,11 +78,12 @@ class SetupMachine(Machine):
             check=False,
         )
         output = done.stdout + done.stderr
-        assert done.returncode == 0, f"{self.node.name}: {shlex.join(command)}: {output}"
+        is_allowed = done.returncode == 0 or (allowed_error and allowed_error in done.stderr)
+        assert is_allowed, f"{self.node.name}: {shlex.join(command)}: {output}"
         return output
 
-    def rollcall(self, *arguments, stdin=""):
-        return self.run(self.node.binary, *arguments, stdin=stdin)
+    def rollcall(self, *arguments, **options):
+        return self.run(self.node.binary, *arguments, **options)
 
     def read(self, name):
         return json.loads((self.config_dir / name).read_text())

@@ -221,10 +221,11 @@ class SetupSite(LifecycleSite):
         self.check_certificates()
 
     def _run_renewal_timers(self):
-        for node in self.servers:
+        """The command refuses a certificate while an event has replaced only its key."""
+        for machine in map(self.machines.get, self.servers):
             with self.timers_paused:
-                if "Renewed" in self.machines[node].rollcall("tls", "cert", "renew"):
-                    self.count("certificates renewed by the timer")
+                output = machine.rollcall("tls", "cert", "renew", allowed_error="is not its key")
+            self.count("certificates renewed by the timer", "Renewed" in output)
 
     def rotate_ca(self):
         """Follows "Rotate the CA" in docs/guides/tls.md, and yields after each step."""
