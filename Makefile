@@ -160,6 +160,10 @@ $(eval $(call variant,clang,$(CLANG),-O0 -g1))
 COVERAGE_FLAGS := -O0 -g1 -fprofile-instr-generate -fcoverage-mapping -fprofile-update=atomic -mllvm -runtime-counter-relocation \
                   -Qunused-arguments
 $(eval $(call variant,coverage,$(CLANG),$(COVERAGE_FLAGS)))
+# An arm64 machine's own gcc has this name too.
+ARM64_CC := aarch64-linux-gnu-gcc
+$(eval $(call variant,arm64,$(ARM64_CC),$(UNOPTIMIZED) -Werror -idirafter $(B)/arm64/include))
+$(B)/arm64/client/examples/%.o: BASE_CFLAGS += -Iclient
 $(B)/asan/tests/unit/%.o $(B)/obj/tests/unit/%.o: LAST_CFLAGS += $(UNOPTIMIZED) -U_FORTIFY_SOURCE
 # The tests start this program thousands of times. As a PIE, it has 450,000 relocations.
 $(B)/asan/rollcall: LAST_LDFLAGS := -no-pie
@@ -262,6 +266,16 @@ $(B)/releases/%/build/rollcall:
 older-deb: older-release
 	$(Q)MAKEFLAGS= B=build $(MAKE) $(call release_arguments,$(OLDER_RELEASE)) deb LINTIAN=
 	$(Q)cp -f $(B)/releases/$(OLDER_RELEASE)/build/deb/rollcall_*.deb $(B)/releases/older.deb
+
+## make arm64           compile the program, the client library and its examples for arm64, with warnings as errors
+# Nothing is linked, so this machine's library headers suffice. Only OpenSSL has some in the directory of an
+# architecture. The rest of that directory stays hidden, because it has headers that arm64 lacks.
+.PHONY: arm64 arm64-objects
+arm64: deps
+	@[ "$$(uname -m)" = aarch64 ] || deploy/install-packages gcc-aarch64-linux-gnu libc6-dev-arm64-cross
+	@mkdir -p $(B)/arm64/include && ln -sf /usr/include/$$($(CC) -print-multiarch)/openssl $(B)/arm64/include
+	@$(MAKE) arm64-objects
+arm64-objects: $(patsubst %.c,$(B)/arm64/%.o,$(SRCS) $(EXAMPLES))
 
 ## make coverage        report line and branch coverage of `make test` by directory; ARGS="quick ci" selects suites
 .PHONY: coverage
