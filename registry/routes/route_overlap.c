@@ -129,7 +129,7 @@ uint16_t route_common_methods(uint16_t a, uint16_t b)
     return a == 0 ? b : b == 0 ? a : a & b;
 }
 
-static bool overlap_of_methods(uint16_t a, uint16_t b)
+bool route_methods_overlap(uint16_t a, uint16_t b)
 {
     return a == 0 || b == 0 || (a & b) != 0;
 }
@@ -216,13 +216,13 @@ bool route_paths_overlap(const struct reg_route *a, const struct reg_route *b)
 
 bool routes_overlap(const struct reg_route *a, const struct reg_route *b)
 {
-    return overlap_of_methods(a->methods, b->methods) && overlap_of_paths(a, b, false) &&
+    return route_methods_overlap(a->methods, b->methods) && overlap_of_paths(a, b, false) &&
            overlap_of_hosts(a->hosts, b->hosts);
 }
 
 bool routes_overlap_loosely(const struct reg_route *a, const struct reg_route *b)
 {
-    return overlap_of_methods(route_methods_with_head(a), b->methods) &&
+    return route_methods_overlap(route_methods_with_head(a), b->methods) &&
            overlap_of_paths(a, b, true) && overlap_of_hosts(a->hosts, b->hosts);
 }
 

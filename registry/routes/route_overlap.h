@@ -20,6 +20,8 @@ unsigned route_hosts_rank(const struct reg_route *route);
 bool route_covers_hosts(const struct reg_route *a, const struct reg_route *b);
 /* Returns the methods of @route, with HEAD if it has GET. 0 means all. */
 uint16_t route_methods_with_head(const struct reg_route *route);
+/* Returns true if both sets have a method in common. The empty set stands for all methods. */
+bool route_methods_overlap(uint16_t a, uint16_t b);
 /* Returns the methods that are in both sets, which must overlap. */
 uint16_t route_common_methods(uint16_t a, uint16_t b);
 /* Returns the hosts that both routes match, which must overlap. The list may be in @storage. */

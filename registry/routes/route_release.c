@@ -330,15 +330,29 @@ static bool release_is_manual_preview(const struct merge *m, const struct reg_ro
            !route->disabled;
 }
 
+/* Returns true if @a admits a client that @b rejects. */
+static bool release_is_less_protected(const struct reg_route *a, const struct reg_route *b)
+{
+    struct slice scope;
+    for (struct rd it = reg_list_iter(b->scopes); reg_list_next(&it, &scope);) {
+        if (!reg_list_has(a->scopes, scope, false)) {
+            return true;
+        }
+    }
+    return b->auth == ROUTE_AUTH_REQUIRED && a->auth != ROUTE_AUTH_REQUIRED;
+}
+
 static bool release_has_counterpart(const struct route_list *list,
                                     const struct reg_route *preview,
                                     const struct reg_route *route)
 {
+    const uint16_t methods = route_common_methods(route->methods, preview->methods);
     for (size_t i = 0; i < list->routes.len; i++) {
         const struct reg_route *other = &list->routes.items[i];
         if (other->match == route->match && slice_eq(other->path, route->path) &&
-            other->auth >= route->auth && slice_eq(other->subset, preview->subset) &&
-            route_covers_hosts(other, preview)) {
+            !other->disabled && route_common_methods(other->methods, methods) == methods &&
+            other->auth >= route->auth && !release_is_less_protected(other, route) &&
+            slice_eq(other->subset, preview->subset) && route_covers_hosts(other, preview)) {
             return true;
         }
     }
@@ -353,13 +367,15 @@ static void release_check_manual_preview(struct release *release,
     release->steps_left -= (int64_t)list->routes.len;
     for (size_t i = 0; i < list->routes.len && release->steps_left > 0; i++) {
         const struct reg_route *route = &list->routes.items[i];
-        if (route->subset.len > 0 || route->disabled || !route_paths_overlap(route, preview)) {
+        if (route->subset.len > 0 || route->disabled || !route_paths_overlap(route, preview) ||
+            !route_methods_overlap(route->methods, preview->methods)) {
             continue;
         }
         const bool diverts =
             reg_route_rank(route) < reg_route_rank(preview) && routes_overlap(route, preview);
-        const bool exposes =
-            route->auth == ROUTE_AUTH_REQUIRED && preview->auth != ROUTE_AUTH_REQUIRED;
+        const bool exposes = release_is_less_protected(preview, route);
+        const char *exposure =
+            preview->auth == ROUTE_AUTH_REQUIRED ? "lacks its scopes" : "is not protected";
         release->steps_left -= diverts || exposes ? (int64_t)list->routes.len : 0;
         if ((diverts || exposes) && !release_has_counterpart(list, preview, route)) {
             char text[ROUTE_PATH_MAX + 200];
@@ -367,7 +383,7 @@ static void release_check_manual_preview(struct release *release,
                            "at the hosts of this route, %.*s%s %s; replace the route with "
                            "`rollcall routes preview`",
                            SLICE_ARGS(route->path), route->match == ROUTE_PREFIX ? "*" : "",
-                           diverts ? "does not reach its subset" : "is not protected");
+                           diverts ? "does not reach its subset" : exposure);
             merge_add_remark(release->merge, preview->id, preview->source, text);
             return;
         }

@@ -234,6 +234,28 @@ def test_manual_preview_that_loses_protection_is_reported(server):
     assert errors(node) == ""
 
 
+@pytest.mark.parametrize(
+    "copy",
+    [
+        "/* scopes=b",
+        "/admin/* auth=required",
+        "GET /admin/* scopes=a",
+        "/admin/* scopes=a enabled=false",
+    ],
+)
+def test_manual_preview_needs_the_scopes_of_production_for_each_method(server, copy):
+    node = server()
+    split(node, v1=0, v2=100)
+    preview = "host=p.test subset=v2"
+    own = ["/admin/* host=shop.test scopes=a", f"/* {preview} auth=required"]
+    start(node, "v2", *own, f"{copy} {preview}")
+    assert "/admin/* lacks its scopes" in errors(node)
+    start(node, "v2", *own, f"/admin/* scopes=a,b {preview}")
+    assert errors(node) == ""
+    start(node, "v2", "POST /admin/* host=shop.test scopes=a", f"GET /* {preview}")
+    assert errors(node) == ""
+
+
 @pytest.mark.ci
 def test_guards_and_previews_wait_for_the_feature_version(server, binary, previous_binary):
     node = server(binary=previous_binary)
