@@ -44,6 +44,7 @@ struct route_change {
 struct route_changes {
     struct api_req *r;
     uint64_t since;
+    uint64_t running_routes; /* the index that Envoy has confirmed, or 0 */
     VECTOR(struct route_change) list;
     bool failed;
     struct reg_route_gone at; /* the route that is being read, and the change of its next version */
@@ -59,16 +60,48 @@ static void route_changes_read_previous(void *arg)
     changes->at.index = exists ? MIN(route.modify_index, changes->at.index - 1) : 0;
 }
 
-/* Adds @last, and the earlier changes of its route. */
-static void route_changes_add(struct route_changes *changes, struct reg_route_gone last)
+static void route_changes_read_service(void *arg)
+{
+    struct route_changes *changes = arg;
+    struct reg_reader *reader = changes->r->reader;
+    struct reg_route route;
+    struct reg_iter it;
+    uint64_t newest = 0;
+    reg_routes(reader, &it, changes->at.service);
+    while (reg_read_is_historical(reader) && reg_routes_next(&it, &route)) {
+        newest = MAX(newest, route.modify_index);
+    }
+    reg_iter_end(&it);
+    changes->at.index = MIN(newest, changes->at.index - 1);
+}
+
+/* Adds @last, and the earlier changes that @read_previous finds. */
+static void route_changes_add(struct route_changes *changes,
+                              struct reg_route_gone last,
+                              void (*read_previous)(void *))
 {
     changes->at = last;
     while (last.service.len > 0 && changes->at.index > changes->since &&
            changes->list.len < REPLACED_ROUTES_MAX && !changes->failed) {
         const struct route_change change = {changes->at.index, api_copy(changes->r, last.service)};
         changes->failed = !vector_push(&changes->list, &change);
-        reg_read_earlier(changes->r->reader, change.index - 1, route_changes_read_previous,
-                         changes);
+        reg_read_earlier(changes->r->reader, change.index - 1, read_previous, changes);
+    }
+}
+
+/* Adds the changes of @service before the restore at @index, which has deleted the records of the
+ * removed routes. That search ends where the service had no routes, so this also adds the end of
+ * the routes that Envoy has confirmed. */
+static void route_changes_add_before_restore(struct route_changes *changes,
+                                             struct slice service,
+                                             uint64_t index)
+{
+    const struct reg_route_gone restore = {.index = index, .service = service};
+    route_changes_add(changes, restore, route_changes_read_service);
+    if (changes->running_routes > 0 && !changes->failed) {
+        const struct route_change first = {changes->running_routes + 1,
+                                           api_copy(changes->r, service)};
+        changes->failed = !vector_push(&changes->list, &first);
     }
 }
 
@@ -85,17 +118,27 @@ static void route_changes_find(struct route_changes *changes)
 {
     struct reg_reader *reader = changes->r->reader;
     const struct route_table *current = route_table(changes->r);
+    const uint64_t restored = reg_restored_index(reader);
+    const bool lacks_restore = restored > MAX(changes->since, changes->running_routes);
+    struct hash_map services = {0};
     struct reg_route_gone gone;
     struct reg_iter it;
     const struct acl *caller = reg_read_as(reader, NULL); /* like every table, it is unfiltered */
     for (unsigned i = 0; current != NULL && i < current->n; i++) {
         const struct reg_route *route = &current->routes[i];
-        route_changes_add(changes,
-                          (struct reg_route_gone){route->modify_index, route->service, route->id});
+        const struct reg_route_gone last = {route->modify_index, route->service, route->id};
+        const uint64_t key = hash64(HASH64_INIT, route->service);
+        route_changes_add(changes, last, route_changes_read_previous);
+        if (lacks_restore && hash_map_find(&services, key) == NULL) {
+            (void)hash_map_put(&services, key, true); /* see `failed` */
+            route_changes_add_before_restore(changes, route->service, restored);
+        }
     }
+    changes->failed = changes->failed || services.failed;
+    hash_map_fini(&services);
     reg_routes_gone(reader, &it);
     while (reg_routes_gone_next(&it, &gone)) {
-        route_changes_add(changes, gone);
+        route_changes_add(changes, gone, route_changes_read_previous);
     }
     reg_iter_end(&it);
     (void)reg_read_as(reader, caller);
@@ -371,10 +414,12 @@ static void replaced_finish(struct replaced *old)
     buf_fini(&old->records);
 }
 
-static void cluster_list_add_replaced(struct cluster_list *list, uint64_t since)
+static void cluster_list_add_replaced(struct cluster_list *list,
+                                      uint64_t since,
+                                      uint64_t running_routes)
 {
     struct reg_reader *reader = list->r->reader;
-    struct route_changes changes = {list->r, .since = since};
+    struct route_changes changes = {list->r, .since = since, .running_routes = running_routes};
     route_changes_find(&changes);
     size_t n_routes = 0;
     for (size_t i = 0; i < changes.list.len && n_routes < REPLACED_ROUTES_MAX; i++) {
@@ -531,7 +576,7 @@ void envoy_render_cluster_update(const struct envoy_poll *poll,
         cluster_list_add_plain(&list);
     }
     if (poll->running > 0 && since < reg_index(r->reader, REG_W_ROUTES, slice_of(NULL, 0))) {
-        cluster_list_add_replaced(&list, since);
+        cluster_list_add_replaced(&list, since, poll->running_routes);
         cluster_list_add_restored(&list);
     }
     if (knows_running_routes(poll)) {

@@ -211,6 +211,52 @@ def test_restore_keeps_the_instances_of_the_running_routes(server, query):
     assert envoy.send("/billing/x") == ([BLUE], AUTH)
 
 
+@pytest.mark.parametrize("mode", MODES)
+def test_restore_adds_no_instance_to_routes_that_were_outdated_already(server, mode):
+    node = server()
+    start(node, "billing", BLUE)
+    envoy = Envoy(node, endpoints=mode)
+    start(node, "open", BLUE)
+    for kind in ("clusters", "routes"):  # Envoy has not confirmed these routes
+        envoy.poll(kind)
+    start(node, "admin", GREEN)
+    start(node, "billing", GREEN)
+    node.put("/v1/snapshot", node.request("GET", "/v1/snapshot").body)
+    envoy.poll("clusters")
+    envoy.poll("endpoints")
+    assert envoy.send("/billing/x") == ([BLUE], OPEN)
+    envoy.settle()
+    assert envoy.send("/billing/x") == ([BLUE, GREEN], AUTH)
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_restore_adds_no_instance_to_a_route_that_was_removed_and_has_returned(server, mode):
+    node = server()
+    start(node, "open", BLUE)
+    envoy = Envoy(node, endpoints=mode)
+    stop(node, BLUE)
+    start(node, "all", GREEN)
+    node.put("/v1/snapshot", node.request("GET", "/v1/snapshot").body)
+    envoy.poll("clusters")
+    envoy.poll("endpoints")
+    assert envoy.send("/") == ([], OPEN)
+    envoy.settle()
+    assert envoy.send("/") == ([GREEN], AUTH)
+
+
+def test_own_routes_keep_their_cluster_during_a_restore(server):
+    node = server()
+    start(node, "admin", BLUE)
+    envoy = Envoy(node)
+    archive = node.request("GET", "/v1/snapshot").body
+    start(node, "billing", GREEN)
+    envoy.settle()
+    node.put("/v1/snapshot", archive)
+    for kind in Envoy.KINDS * 3:
+        envoy.poll(kind)
+        assert "web@rollcall" in envoy.clusters
+
+
 def test_clusters_keep_their_plain_names_for_a_time_after_an_upgrade(server):
     node = server()
     start(node, "admin", BLUE)
