@@ -34,8 +34,9 @@ class Fleet:
 
     def __init__(self, node, rng, versions, ports):
         self.node, self.rng, self.versions, self.ports = node, rng, versions, ports
-        self.snapshot = None
+        self.snapshots = []
         self.log = []
+        self.output = None  # of the last event, if it was an operator's command
         self.state = self.read()
 
     def read(self):
@@ -56,6 +57,7 @@ class Fleet:
         events = [self.start] * 4 + [self.change_split] * 3 + [self.change_preview, self.restore]
         if self.state.tags:
             events += [self.stop, self.stop, self.maintain, self.change_check, self.change_check]
+        self.output = None
         self.log.append(self.rng.choice(events)())
         self.state = self.read()
         return self.log[-1]
@@ -65,7 +67,7 @@ class Fleet:
         port = self.rng.choice(self.ports[tag])
         status = status or self.rng.choice(("passing", "passing", "critical"))
         instance = {"Name": SERVICE, "ID": str(port), "Address": "127.0.0.1", "Port": port}
-        instance |= {"Tags": [tag], "Meta": self.versions[tag].meta()}
+        instance |= {"Tags": self.versions[tag].tags(), "Meta": self.versions[tag].meta()}
         instance["Check"] = {"TTL": "1h", "Status": status}
         self.node.put("/v1/agent/service/register", instance)
         return "start", tag, port, status
@@ -76,14 +78,14 @@ class Fleet:
 
     def stop(self):
         tag, port = self.choose_instance()
-        self.node.put(f"/v1/agent/service/deregister/{port}")
+        self.output = self.node.output("services", "deregister", f"-id={port}")
         return "stop", tag, port
 
     def maintain(self):
         tag, port = self.choose_instance()
-        enable = "true" if port in self.state.passing else "false"
-        self.node.put(f"/v1/agent/service/maintenance/{port}?enable={enable}")
-        return "maintenance", tag, port, enable
+        flag = "-enable" if port in self.state.passing else "-disable"
+        self.output = self.node.output("maint", flag, f"-service={port}")
+        return "maintenance", tag, port, flag
 
     def change_check(self):
         tag, port = self.choose_instance()
@@ -92,6 +94,8 @@ class Fleet:
         return "check", tag, port, result
 
     def change_split(self):
+        if self.state.split:
+            self.save()  # a restore can then return each earlier split
         if self.rng.random() < 0.15:
             self.node.delete(SPLIT)
             return "split", None
@@ -110,12 +114,16 @@ class Fleet:
             self.node.put(f"{PREVIEW}?force", {"Tag": tag})
         return "preview", tag
 
+    def save(self):
+        self.snapshots.append(self.node.request("GET", "/v1/snapshot").body)
+        return "save", len(self.snapshots) - 1
+
     def restore(self):
-        if self.snapshot is None or self.rng.random() < 0.3:
-            self.snapshot = self.node.request("GET", "/v1/snapshot").body
-            return "save", None
-        self.node.put("/v1/snapshot", self.snapshot)
-        return "restore", None
+        if not self.snapshots:
+            return self.save()
+        number = self.rng.randrange(len(self.snapshots))
+        self.node.put("/v1/snapshot", self.snapshots[number])
+        return "restore", number
 
     def clear(self):
         for port in self.state.tags:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 
 SERVICE = "shop"
 HOST, PREVIEW_HOST = "shop.test", "preview.test"
+OWN_HOST = "next.test"  # a version can publish a route that sends this host to its own tag
 TAGS = ("v1", "v2", "v3")
 PATHS = ("/*", "/api/*", "/api/admin/*", "/api/admin/keys", "/api/{id}/keys", "/docs/*", "/login")
 TARGETS = ("/x", "/api/x", "/api/admin/x", "/api/admin/keys", "/api/7/keys", "/docs/x", "/login")
@@ -50,11 +51,21 @@ class Version:
     revision: int
     is_named: bool
     host: str
+    own_route: Route | None = None  # for OWN_HOST
+    is_imported: bool = False  # the routes are Fabio's tags
+
+    def tags(self):
+        imports = [f"urlprefix-{route.path[:-1]}" for route in self.routes if self.is_imported]
+        return [self.tag, *imports]
 
     def meta(self):
+        if self.is_imported:
+            return {}
         lines = [route.line(self.host) for route in self.routes]
         prefix = "route" if self.is_named else "routes"
         meta = {f"{prefix}-r{chr(97 + i)}": line for i, line in enumerate(lines)}
+        if self.own_route:
+            meta[f"{prefix}-z{self.tag}"] = self.own_route.line(OWN_HOST)
         return {**meta, "routes-rev": str(self.revision)}
 
     def needs(self, method, path):
@@ -99,6 +110,23 @@ def random_versions(rng, subsets=False):
         versions[tag] = Version(tag, tuple(routes), number * revises, is_named, host)
         routes = mutate(rng, [replace(route, subset="") for route in routes], tag, subsets)
         routes = [replace(r, subset=r.subset and TAGS[(number + 1) % 3]) for r in routes]
+    return versions
+
+
+def random_versions_with_own_host(rng):
+    """Return versions of which one has a route for OWN_HOST."""
+    versions, tag = random_versions(rng), rng.choice(TAGS)
+    route = Route(rng.choice(("/*", "/*", "/api/*")), rng.choice(RESTRICTIONS), subset=tag)
+    return versions | {tag: replace(versions[tag], own_route=route)}
+
+
+def random_imported_versions(rng):
+    """Return versions with open prefixes. An imported route uses only its publishers."""
+    prefixes = [path for path in PATHS[1:] if path.endswith("*")]
+    versions = {}
+    for tag in TAGS:
+        routes = tuple(map(Route, ["/*", *rng.sample(prefixes, rng.randint(0, 2))]))
+        versions[tag] = Version(tag, routes, 0, is_named=False, host="", is_imported=True)
     return versions
 
 

@@ -6,18 +6,22 @@ tests/interop/gateways/test_random_releases.py sends the same events to real gat
 
 import random
 from dataclasses import dataclass
+from functools import partial
 
 import pytest
 
-from tests.system.routes.envoy_model import AUTH_BY, AUTHENTICATED, evaluate
+from tests.system.routes.envoy_model import AUTH_BY, AUTHENTICATED, Envoy, evaluate
 from tests.system.routes.release_fleet import SPLIT, Fleet
 from tests.system.routes.release_model import (
     HOST,
+    OWN_HOST,
     PREVIEW_HOST,
     REQUESTS,
     SERVICE,
     TAGS,
+    random_imported_versions,
     random_versions,
+    random_versions_with_own_host,
 )
 from tests.system.routes.split_weights import find_all
 
@@ -25,6 +29,13 @@ RENDER = f"/v1/routes/render/envoy?auth_by={AUTH_BY}&endpoints=inline"
 PORTS = {tag: range(8010 + 10 * i, 8012 + 10 * i) for i, tag in enumerate(TAGS)}
 INSTANCE_EVENTS = ("start", "stop", "maintenance", "check")
 STEPS = 30
+# The versions of each kind of release, and the number of releases in the quick level.
+KINDS = {
+    "splits": (random_versions, 10),
+    "subsets": (partial(random_versions, subsets=True), 6),
+    "own-host": (random_versions_with_own_host, 5),
+    "imports": (random_imported_versions, 3),
+}
 
 
 @dataclass(frozen=True)
@@ -36,7 +47,6 @@ class Result:
 
 
 def results_of(config):
-    """Return the result of each request, by host."""
     table = next(find_all(config, "route_config"))
     weights = {
         cluster["name"]: {
@@ -46,6 +56,11 @@ def results_of(config):
         }
         for cluster in config["static_resources"]["clusters"]
     }
+    return evaluate_all(table, weights)
+
+
+def evaluate_all(table, weights):
+    """Return the result of each request, by host. weights has the instances of each cluster."""
 
     def result(host, method, path):
         outcome = evaluate(table, path, method, host)
@@ -55,32 +70,75 @@ def results_of(config):
 
     return {
         host: {request: result(host, *request) for request in REQUESTS}
-        for host in (HOST, PREVIEW_HOST)
+        for host in (HOST, PREVIEW_HOST, OWN_HOST)
     }
 
 
 def check_restrictions(fleet, results):
-    for host, by_request in results.items():
-        for request, result in by_request.items():
+    for host in (HOST, PREVIEW_HOST):
+        for request, result in results[host].items():
             for port in result.weights:
-                published = fleet.versions[fleet.state.tags[port]].needs(*request)
+                tag = next(tag for tag, ports in PORTS.items() if port in ports)
+                published = fleet.versions[tag].needs(*request)
                 assert published <= result.needs, f"{port} is exposed to {request} at {host}"
+
+
+def check_polling_gateway(fleet, envoy):
+    """Envoy polls routes and instances separately, in any order. It confirms routes at once."""
+    for _ in range(fleet.rng.randrange(3)):
+        kind = fleet.rng.choice(Envoy.KINDS)
+        fleet.log.append(("Envoy polls", kind))
+        for _ in range(2 if kind == "routes" else 1):
+            envoy.poll(kind)
+        check_restrictions(fleet, evaluate_all(envoy.table, envoy.clusters))
+
+
+def check_own_host(fleet, results):
+    """A host that leads to one tag of a split has the protection of production, or is reported."""
+    if not any(v.own_route and v.tag in fleet.state.split for v in fleet.versions.values()):
+        return
+    for request, result in results[OWN_HOST].items():
+        production = results[HOST][request]
+        if result.weights and not production.is_derived and not production.needs <= result.needs:
+            errors = str(fleet.node.get("/v1/routes/errors"))
+            assert "routes preview" in errors, f"{request} has less protection at {OWN_HOST}"
 
 
 def check_receivers(fleet, results):
     state = fleet.state
     for request, result in results[HOST].items():
-        if not result.uses_subset:
+        if fleet.versions[TAGS[0]].is_imported:
+            assert all(not state.is_idle(state.tags[port]) for port in result.weights), request
+        elif not result.uses_subset:
             assert set(result.weights) == state.usable(), request
     for request, result in results[PREVIEW_HOST].items():
         if state.preview is not None:
             assert set(result.weights) == state.with_tag(state.preview), f"preview: {request}"
 
 
+def check_requests_succeed(fleet, results):
+    """Each version has a route for every request, so none fails while those with a share pass."""
+    state = fleet.state
+    failing = [tag for port, tag in state.tags.items() if port not in state.passing]
+    if state.usable() and all(map(state.is_idle, failing)):
+        for request, result in results[HOST].items():
+            assert result.weights, f"{request} reaches no instance"
+
+
 def check_outage_is_reported(fleet):
     if fleet.state.passing and not fleet.state.usable():
         warnings = fleet.node.get(SPLIT)["Warnings"]
         assert any(f"`rollcall routes split {SERVICE} " in each for each in warnings), warnings
+
+
+def check_operator_is_warned(fleet, event, before):
+    """The commands of a release warn before a split stops the service, and when it does."""
+    after = fleet.state
+    if fleet.output is not None and before.usable() and after.passing and not after.usable():
+        assert "split" in fleet.output, "the command has stopped the service without a warning"
+    if event[0] == "start" and event[2] in after.passing - after.usable():
+        output = fleet.node.output("catalog", "wait", f"-port={event[2]}", SERVICE)
+        assert "split" in output, "the new instance gets no requests, and there is no warning"
 
 
 def check_nothing_is_left(fleet, results):
@@ -102,8 +160,9 @@ def check_event(event, before, after, results_before, results):
         assert results[HOST] == results_before[HOST], "it has no share, but changed production"
 
 
-def run_release(node, rng, subsets):
-    fleet = Fleet(node, rng, random_versions(rng, subsets), PORTS)
+def run_release(node, rng, kind):
+    fleet = Fleet(node, rng, KINDS[kind][0](rng), PORTS)
+    envoy = Envoy(node, endpoints=rng.choice(("inline", "discovery")))
     results = results_of(node.get(RENDER))
     held = None  # the routes that a gateway keeps
     try:
@@ -114,7 +173,11 @@ def run_release(node, rng, subsets):
             check_restrictions(fleet, results)
             check_receivers(fleet, results)
             check_outage_is_reported(fleet)
-            if not subsets:  # a route with a subset ignores the split
+            check_operator_is_warned(fleet, event, before)
+            check_own_host(fleet, results)
+            check_polling_gateway(fleet, envoy)
+            if kind != "subsets":  # a route with a subset ignores the split
+                check_requests_succeed(fleet, results)
                 check_nothing_is_left(fleet, results)
                 check_event(event, before, fleet.state, results_before, results)
             if held is not None:
@@ -131,9 +194,9 @@ def run_release(node, rng, subsets):
     fleet.clear()
 
 
-@pytest.mark.parametrize("releases", [15, pytest.param(400, marks=pytest.mark.long)])
-@pytest.mark.parametrize("subsets", [False, True], ids=["splits", "subsets"])
-def test_random_releases_follow_the_rules(server, seed, subsets, releases):
-    node = server()
-    for number in range(releases):
-        run_release(node, random.Random(f"{seed} {number}"), subsets)
+@pytest.mark.parametrize("factor", [1, pytest.param(25, marks=pytest.mark.long)], ids="x{}".format)
+@pytest.mark.parametrize("kind", KINDS)
+def test_random_releases_follow_the_rules(server, seed, kind, factor):
+    node = server(config={"route_imports": kind == "imports"})
+    for number in range(KINDS[kind][1] * factor):
+        run_release(node, random.Random(f"{seed} {kind} {number}"), kind)
