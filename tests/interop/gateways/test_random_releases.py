@@ -1,14 +1,17 @@
 """Real gateways follow random releases without exposing a protected path.
 
 The events are those of tests/system/routes/test_release_properties.py. Anonymous requests run
-throughout, so they also meet each gateway in the middle of an update. SEED=N selects the events.
+throughout, so they also meet each gateway in the middle of an update. Between the releases' events,
+an operator reloads or restarts the gateway, or its updater. SEED=N selects the events.
 """
 
+import itertools
 import random
 import time
 
 import pytest
 
+from tests.interop.gateways.operator_actions import actions_for
 from tests.interop.gateways.release_load import JudgedLoad, Probe, send
 from tests.interop.gateways.test_releases import case
 from tests.interop.gateways.variants import REAL_VARIANTS
@@ -16,6 +19,7 @@ from tests.support.harness import until
 from tests.support.pki import Pki
 from tests.system.routes.release_fleet import Fleet
 from tests.system.routes.release_model import HOST, PREVIEW_HOST, REQUESTS, TAGS, random_versions
+from tests.system.status.problems import wait_problem
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
 
@@ -29,7 +33,7 @@ def is_consistent(gateway, node, names, probe):
     status, served = send(gateway, probe)
     receivers = {names[instance["Port"]] for instance in match["Instances"]}
     if match["Route"] is None or match["Route"]["Auth"] == "required" or not receivers:
-        return status != 200
+        return isinstance(status, int) and status != 200
     return status == 200 and served in receivers
 
 
@@ -57,15 +61,28 @@ def test_random_releases_expose_no_path(gateway, variant, server, backend, seed,
         fleet.start(TAGS[0], "passing")
         return fleet
 
+    def await_gateway(fleet):
+        for probe in PROBES:
+            what = f"{probe} after {fleet.log[-1]}"
+            until(what, lambda p=probe: is_consistent(gateway, node, names, p))
+        assert not load.faults
+
     def follow(fleet):
-        for _ in range(ROUNDS):
+        action_round = rng.randrange(ROUNDS)
+        for number in range(ROUNDS):
             for _ in range(rng.randint(1, 4)):
                 fleet.step()
                 time.sleep(rng.choice((0, 0.3, 1)))  # the next event meets an unfinished update
-            for probe in PROBES:
-                until(f"{probe}", lambda p=probe: is_consistent(gateway, node, names, p))
-            assert not load.faults
+            await_gateway(fleet)
+            if fleet.state.passing and not fleet.state.usable():
+                wait_problem(node, "split_outage", Severity="critical")
+            if number == action_round and (action := next(actions, None)):
+                fleet.log.append(action.__name__)
+                action(gateway)
+                await_gateway(fleet)
 
+    actions = actions_for(gateway)
+    actions = itertools.cycle(rng.sample(actions, len(actions)))
     fleet = new_fleet()
     gateway.start(node, tmp_path / "gateway")
     with JudgedLoad(gateway, PROBES, judge) as load:
