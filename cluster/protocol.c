@@ -4,6 +4,7 @@
 #include "base/version.h"
 #include "registry/cache/update.h"
 #include "registry/codec.h"
+#include "registry/feature.h"
 
 /* No error code is this large. The limit keeps a received number within an int. */
 enum { ERROR_CODE_MAX = 1000 };
@@ -101,7 +102,6 @@ ITEM_CODEC(agent_result,
 
 bool agent_update_needs_receipt(const struct reg_update *update)
 {
-    enum { FEATURE_RECEIPTS = 15 };
     struct reg_update_item item;
     struct rd items = rd_of(update->items);
     while (update->rules >= FEATURE_RECEIPTS && reg_update_next(&items, &item)) {

@@ -157,7 +157,9 @@ struct reg_deregister {
      * was registered later, or if that check is no longer critical. A server may set this from
      * FEATURE_REGISTRATION_INDEX on. */
     uint64_t decided_index;
-    /* The check stays unless it is a drain. A server may set this from FEATURE_DRAIN_YIELDS on. */
+    /* A check stays unless it is a drain. An instance is removed, but an operator's maintenance of
+     * it is saved for its next registration (catalog/rejoin.h). A server or agent may set this from
+     * FEATURE_DRAIN_YIELDS on. */
     bool only_drain;
 };
 void reg_command_deregister(struct buf *out, const struct reg_deregister *message);

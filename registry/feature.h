@@ -129,6 +129,11 @@ enum {
     FEATURE_OWNER_CONFIRMATION =
         15, /* servers forward the confirmations of an instance's process */
 
+    FEATURE_RECEIPTS = 15,            /* AGENT_CALL_RECEIPT: was a catalog deregistration late? */
+    FEATURE_DEREGISTERED_CHECKS = 15, /* a removed check with a custom ID leaves a tombstone */
+    FEATURE_PROCESS_WARMUP = 15,      /* a new process of an instance starts its warm-up again */
+    FEATURE_SNAPSHOT_AGENTS = 15,     /* snapshot agents store reports in keys */
+
     FEATURE_VERSION = 15 /* of this program: the highest value above */
 };
 

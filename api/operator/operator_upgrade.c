@@ -54,6 +54,10 @@ static const struct {
     {FEATURE_ENVOY_ORDER, "Envoy clusters that follow the protected routes of their service"},
     {FEATURE_SERVER_CHECKS, "Correction of outdated keyrings, even on a majority of the servers"},
     {FEATURE_LOG_AGES, "Timed maintenance and ages that do not depend on the servers' clocks"},
+    {FEATURE_RECEIPTS, "Instances that survive a catalog deregistration during a short outage"},
+    {FEATURE_DEREGISTERED_CHECKS, "Removed checks whose late requests reach no other host's check"},
+    {FEATURE_PROCESS_WARMUP, "Warm-up for a new process that takes over a passing instance"},
+    {FEATURE_SNAPSHOT_AGENTS, "Status reports of snapshot agents"},
 };
 
 /* Returns the release whose feature version is @version, or "". */

@@ -111,7 +111,7 @@ static void snapshot_agent_store(struct api_req *r)
     buf_printf(key, SNAPSHOT_AGENT_PREFIX "%.*s", SLICE_ARGS(r->tail));
     reg_read_begin(r->reader);
     const struct acl *caller = reg_read_as(r->reader, NULL);
-    const bool is_enabled = reg_reader_feature_version(r->reader) >= FEATURE_LOG_AGES;
+    const bool is_enabled = reg_reader_feature_version(r->reader) >= FEATURE_SNAPSHOT_AGENTS;
     update_own_report(&update, buf_slice(key));
     snapshot_agent_reports_each(r->reader, update_other_report, &update);
     (void)reg_read_as(r->reader, caller);

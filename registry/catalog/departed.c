@@ -26,8 +26,6 @@ static const struct expiring_set departed_set = {"departed", DEPARTED_MAX, DEPAR
 static const struct expiring_set departed_checks = {"departed-check", DEPARTED_MAX,
                                                     DEPARTED_RETENTION_NS};
 
-enum { FEATURE_DEREGISTERED_CHECKS = 15 };
-
 /* ---- keys ---- */
 
 static struct slice mark_key(struct key *k, struct slice id)

@@ -155,7 +155,6 @@ void warmup_note_process(struct reg *r,
                          const struct reg_service *before,
                          const struct reg_service *after)
 {
-    enum { FEATURE_PROCESS_WARMUP = 15 };
     if (r->feature_version < FEATURE_PROCESS_WARMUP || r->cache != NULL ||
         r->command_type != REG_CMD_REGISTER || reg_warmup_ns(after) == 0) {
         return;

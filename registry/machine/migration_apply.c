@@ -91,7 +91,7 @@ void apply_migration(struct reg *r, const struct reg_migration_op *op, struct re
 /* The reports of gateways and snapshot agents describe this cluster, so they stay here. */
 static bool migration_kv_is_consuls(const struct reg *r, const struct reg_kv_op *op)
 {
-    const bool is_local = r->feature_version >= FEATURE_LOG_AGES
+    const bool is_local = r->feature_version >= FEATURE_SNAPSHOT_AGENTS
                               ? kv_is_local_report(op->key)
                               : slice_starts(op->key, SLICE_LIT(GATEWAY_PREFIX));
     return op->verb < REG_KV_GET && !is_local;
