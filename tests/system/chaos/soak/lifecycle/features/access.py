@@ -1,5 +1,6 @@
 """Features that make the instances or the allowed paths differ between callers."""
 
+import contextlib
 import json
 
 from tests.system.chaos.soak.lifecycle import steps
@@ -69,14 +70,16 @@ def zones(run, service):
         ]
 
     omission = Preference({("dc1", service)}, selects, preferred)
-    with steps.adjusted(run, service, adjust):
+    path.write_text(json.dumps({"node_meta": {"zone": "north"}}))
+    succeed([caller.node], "PUT", "/v1/agent/reload")
+    with contextlib.ExitStack() as zone_aware:
         with run.omitting(WRITE_S, start=[omission]):
-            path.write_text(json.dumps({"node_meta": {"zone": "north"}}))
-            succeed([caller.node], "PUT", "/v1/agent/reload")
+            zone_aware.enter_context(steps.adjusted(run, service, adjust))
         yield
         with run.omitting(WRITE_S, end=[omission]):
-            path.unlink()
-            succeed([caller.node], "PUT", "/v1/agent/reload")
+            zone_aware.close()
+    path.unlink()
+    succeed([caller.node], "PUT", "/v1/agent/reload")
 
 
 @feature(GROUP, WITH_ADMIN_PATH, early=True)

@@ -27,7 +27,10 @@ def maintenance(run, service):
 
     omission = Omission({("dc1", service)}, selects)
     with run.omitting(WRITE_S, start=[omission]):
-        succeed(servers, "PUT", "/v1/x/maintenance", body | {"Enable": True})
+        if service in ("web", "pay"):  # their own drains would end the period of `maint`
+            succeed(servers, "PUT", "/v1/x/maintenance", body | {"Enable": True})
+        else:
+            steps.operate(run, "maint", "-enable", f"-service={target.id}")
     yield
     with run.omitting(WRITE_S, end=[omission]):
         ending = body | {"Enable": False, "Period": "all"}
