@@ -106,7 +106,7 @@ def renewed_token_files(run):
 @event(KIND, "servers", "hosts")
 def renewed_node_tokens(run):
     """The DNS token, and the token that the agents store with each instance of `web`."""
-    site, instances = run.site, [steps.web_of(host) for host in run.applications.hosts]
+    site, instances = run.site, [each for each in run.world.instances if each.service == "web"]
     site.replace_dns_token()
     secret, delete_old = steps.replace_token(site, instances[0].secret)
     for instance in instances:
