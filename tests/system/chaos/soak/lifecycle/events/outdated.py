@@ -78,7 +78,7 @@ def outdated_key(run):
 
 @contextlib.contextmanager
 def slow_elections(run, node):
-    """The server campaigns later than the others, as a busy one does."""
+    """The server campaigns later than the others, as a busy one does. That delays failovers."""
     node.config["performance"] = {"raft_multiplier": 10}
     steps.restart(run, node)
     yield
@@ -96,15 +96,13 @@ def restored_hypervisor(run):
     survivor = run.choose(dc.servers)
     images = {node: site.directory / f"{node.name}-image" for node in dc.servers}
     del images[survivor]
-    with slow_elections(run, survivor):
-        for node, image in images.items():
-            copy_disk(run, node, image)
-        wait_settled(site, dc)
-        steps.replace_web(run, site.machines[run.choose(dc.agents)])
+    for node, image in images.items():
+        copy_disk(run, node, image)
+    steps.replace_web(run, site.machines[run.choose(dc.agents)])
+    with run.excusing(AGENT_FAILOVER_S, steps.delayed_in(dc)), slow_elections(run, survivor):
         with contextlib.ExitStack() as outage:
             for alert in ("RollcallNoLeader", "RollcallProblem"):
                 outage.enter_context(run.alarm(dc, "no_leader", "", alert))
-            outage.enter_context(run.excusing(AGENT_FAILOVER_S, steps.delayed_in(dc)))
             writer = run.world.writers[1]
             outage.enter_context(writer.paused)  # new writes would hide the loss of earlier ones
             writer.stored(survivor)  # it has all acknowledged writes afterwards
