@@ -77,7 +77,7 @@ static void envoy_put_filters(struct gateway_plan *plan,
     json_obj_end(j);
     if (delay == NULL) {
         json_emit(j, "route_config:{");
-        envoy_put_route_table(plan, j, SLICE_LIT(ENVOY_NAME), false);
+        envoy_put_route_table(plan, j, SLICE_LIT(ENVOY_NAME), false, NULL);
     } else {
         json_emit(j, "rds:{route_config_name:?,config_source:", J(ENVOY_NAME));
         envoy_put_config_source(j, delay);

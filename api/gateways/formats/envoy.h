@@ -42,6 +42,7 @@ struct envoy_poll {
     uint64_t running_routes;      /* the lowest index that its routes can have; 0 if unknown */
     const bool *lost_places;      /* see route_access.h; may be NULL */
     struct hash_map restrictions; /* of the current routes (envoy_names.h) */
+    const char *marker;           /* see envoy_names.h; may be NULL */
 };
 
 /* Writes the clusters of the current routes, and of the routes that Envoy may still run. Envoy
@@ -71,11 +72,13 @@ enum envoy_route_step envoy_next_route_step(struct api_req *r,
 
 /* The listener polls for the route table with @delay, or contains the table if that is NULL. */
 void envoy_put_listener(struct gateway_plan *plan, struct json *j, const char *delay);
-/* With @waits, Envoy rejects the routes until it has all their clusters. */
+/* With @waits, Envoy rejects the routes until it has all their clusters, and the cluster @marker
+ * unless that is NULL. */
 void envoy_put_route_table(struct gateway_plan *plan,
                            struct json *j,
                            struct slice name,
-                           bool waits);
+                           bool waits,
+                           const char *marker);
 /* An alias is a second name for a cluster that has a hash (envoy_names.h). */
 void envoy_put_cluster(struct gateway_plan *plan,
                        struct json *j,

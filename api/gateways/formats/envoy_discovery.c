@@ -214,7 +214,7 @@ static void discovery_put_routes(struct gateway_plan *plan, bool waits, struct b
     struct slice name = SLICE_LIT(ENVOY_NAME);
     (void)api_param(poll->r, RESOURCE_PARAM, &name);
     json_emit(&j, "{@type:?", J(ENVOY_ROUTE_TABLE));
-    envoy_put_route_table(plan, &j, name, waits);
+    envoy_put_route_table(plan, &j, name, waits, poll->marker);
     json_obj_end(&j);
 }
 
@@ -439,6 +439,10 @@ static void discovery_render(struct api_req *r, struct buf *out)
         poll.running_routes = discovery_running_routes(r);
     }
     envoy_hash_restrictions(r, route_table(r), &poll.restrictions);
+    if (type->format.render == discovery_render_clusters ||
+        type->format.render == discovery_render_routes) {
+        poll.marker = envoy_marker_name(r, route_table(r), &poll.restrictions);
+    }
     format.user = &poll;
     json_emit(&j, "{version_info:?,type_url:?,resources:[", J(version), J(type->type_url));
     if (step != ENVOY_START_WAIT) {

@@ -212,21 +212,30 @@ static bool envoy_has_too_many_hosts(const struct gateway_plan *plan, size_t n_h
            (total > HOST_ROUTES_MAX || n_hosts * plan->n_routes > HOST_COMPARISONS_MAX);
 }
 
-/* Envoy does not validate the clusters of a split list. This virtual host names them in a plain
- * route, which matches only a request without a method. */
-static void envoy_put_cluster_references(struct gateway_plan *plan, struct json *j)
+/* Envoy does not validate the clusters of a split list. This virtual host names them and the
+ * marker in a plain route, which matches only a request without a method. */
+static void envoy_put_cluster_references(struct gateway_plan *plan,
+                                         struct json *j,
+                                         const char *marker)
 {
     json_emit(j,
               "{name:'clusters@rollcall',domains:['clusters@rollcall'],routes:[{match:{path:'',"
               "headers:[{name:':method',present_match:true,invert_match:true}]},"
               "route:{weighted_clusters:{clusters:[");
-    for (unsigned i = 0; i < plan->n_upstreams; i++) {
+    if (marker != NULL) {
+        json_emit(j, "{name:?,weight:1}", J(marker));
+    }
+    for (unsigned i = 0; plan->n_routes > SHORT_LIST_MAX && i < plan->n_upstreams; i++) {
         json_emit(j, "{name:?,weight:1}", J(envoy_cluster_name(plan, plan->upstreams[i])));
     }
     json_emit(j, "]}}}]}");
 }
 
-void envoy_put_route_table(struct gateway_plan *plan, struct json *j, struct slice name, bool waits)
+void envoy_put_route_table(struct gateway_plan *plan,
+                           struct json *j,
+                           struct slice name,
+                           bool waits,
+                           const char *marker)
 {
     struct buf *hosts = gateway_plan_buf(plan);
     buf_add(hosts, &SLICE_LIT("*"), sizeof(struct slice));
@@ -253,8 +262,8 @@ void envoy_put_route_table(struct gateway_plan *plan, struct json *j, struct sli
     for (size_t i = 0; i < (host.checks_hosts ? 1 : n) && j->b->len < TABLE_SIZE_MAX; i++) {
         envoy_put_virtual_host(host, j, host.checks_hosts ? SLICE_LIT("*") : names[i]);
     }
-    if (waits && plan->n_routes > SHORT_LIST_MAX) {
-        envoy_put_cluster_references(plan, j);
+    if (waits && (marker != NULL || plan->n_routes > SHORT_LIST_MAX)) {
+        envoy_put_cluster_references(plan, j, marker);
     }
     json_arr_end(j);
     json_put_optional_bool(j, "validate_clusters", waits);

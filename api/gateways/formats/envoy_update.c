@@ -46,6 +46,7 @@ struct route_changes {
     uint64_t since;
     uint64_t running_routes; /* the index that Envoy has confirmed, or 0 */
     VECTOR(struct route_change) list;
+    bool has_gap; /* a restore hides routes that Envoy may have loaded without confirming them */
     bool failed;
     struct reg_route_gone at; /* the route that is being read, and the change of its next version */
 };
@@ -91,14 +92,19 @@ static void route_changes_add(struct route_changes *changes,
 
 /* Adds the changes of @service before the restore at @index, which has deleted the records of the
  * removed routes. That search ends where the service had no routes, so this also adds the end of
- * the routes that Envoy has confirmed. */
+ * the routes that Envoy has confirmed. Any routes between the two remain unknown. */
 static void route_changes_add_before_restore(struct route_changes *changes,
                                              struct slice service,
                                              uint64_t index)
 {
     const struct reg_route_gone restore = {.index = index, .service = service};
+    const size_t n_before = changes->list.len;
     route_changes_add(changes, restore, route_changes_read_service);
     if (changes->running_routes > 0 && !changes->failed) {
+        const uint64_t oldest =
+            changes->list.len > n_before ? changes->list.items[changes->list.len - 1].index : index;
+        changes->has_gap =
+            changes->has_gap || (changes->at.index == 0 && oldest > changes->running_routes);
         const struct route_change first = {changes->running_routes + 1,
                                            api_copy(changes->r, service)};
         changes->failed = !vector_push(&changes->list, &first);
@@ -156,6 +162,7 @@ struct cluster_list {
     const struct hash_map *restrictions; /* of the current routes */
     bool has_lost;
     bool adds_aliases;
+    bool has_gap;    /* see route_changes */
     uint64_t recent; /* the changes after this index are within the retention time */
     struct json json;
     struct hash_map names;    /* for each written cluster, whether it is a placeholder */
@@ -434,6 +441,7 @@ static void cluster_list_add_replaced(struct cluster_list *list,
         n_routes += old.table != NULL ? old.table->n : 0;
         replaced_finish(&old);
     }
+    list->has_gap = changes.has_gap;
     list->failed = list->failed || changes.failed;
     vector_fini(&changes.list);
 }
@@ -483,14 +491,19 @@ static bool knows_running_routes(const struct envoy_poll *poll)
 
 /* Adds the current clusters under their names without a hash, which a user's own routes and filters
  * can have. It skips a name that a replaced route has, because that route lacks the restrictions.
- */
+ * If Envoy may run unknown routes, it keeps the cluster that it has until it confirms new ones. */
 static void cluster_list_add_plain(struct cluster_list *list)
 {
     list->adds_aliases = true;
     for (unsigned i = 0; i < list->current->n_upstreams; i++) {
         struct planned_upstream plain = *list->current->upstreams[i];
         plain.text.len = 0;
-        if (hash_map_find(&list->replaced, cluster_key(&plain)) == NULL) {
+        if (hash_map_find(&list->replaced, cluster_key(&plain)) != NULL) {
+            continue;
+        }
+        if (list->has_gap) {
+            cluster_list_add_placeholder(list, &plain, ENVOY_NAME ".restored");
+        } else {
             cluster_list_add(list, list->current, &plain);
         }
     }
@@ -581,6 +594,10 @@ void envoy_render_cluster_update(const struct envoy_poll *poll,
     }
     if (knows_running_routes(poll)) {
         cluster_list_add_plain(&list);
+    }
+    if (poll->marker != NULL) {
+        json_emit(&list.json, "{@type:?,name:?,alt_stat_name:?,type:'STATIC'}", J(ENVOY_CLUSTER),
+                  J(poll->marker), J(ENVOY_MARKER));
     }
     out->failed = out->failed || list.failed || list.names.failed || list.replaced.failed;
     hash_map_fini(&list.replaced);

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 AUTH_BY = "authentication"
 AUTHENTICATED = "authenticated"
+MARKER = "rollcall-marker."
 
 
 @dataclass(frozen=True)
@@ -73,6 +74,7 @@ class Envoy:
         self.node, self.versions, self.rejects = node, {}, set()
         self.identity = {"id": name, "metadata": {"rollcall": {"auth_by": AUTH_BY, **parameters}}}
         self.clusters, self.table = {}, None  # the ports of each cluster, and the routes
+        self.markers = set()  # the clusters without instances, which only order the updates
         self.discovered = set()  # the clusters that poll their endpoints
         self.service_names = {}  # with which they poll
         self.settle()
@@ -97,6 +99,7 @@ class Envoy:
         resources = {each["name"]: each for each in response["resources"]}
         assert len(resources) == len(response["resources"])
         self.clusters = {name: self.clusters[name] for name in self.clusters.keys() & resources}
+        self.markers = {name for name in resources if name.startswith(MARKER)}
         before, self.discovered = self.discovered, set()
         for name, cluster in resources.items():
             if "load_assignment" in cluster:
@@ -115,6 +118,8 @@ class Envoy:
             return
         for table in response["resources"]:
             named = set(re.findall(r"'cluster': '([^']*)'", str(table)))
+            named |= set(re.findall(r"'name': '([^']*)', 'weight'", str(table)))
+            named -= self.markers
             if table.get("validate_clusters") and not named <= self.clusters.keys():
                 return
             self.table = table

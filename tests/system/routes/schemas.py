@@ -312,7 +312,7 @@ ENVOY = {
     "clusters": typed(
         "config.cluster.v3.Cluster",
         "name type",
-        name={"type": "string", "pattern": r"@rollcall(\.[0-9a-f]{16})?$"},
+        name={"type": "string", "pattern": r"(@rollcall|^rollcall-marker)(\.[0-9a-f]{16})?$"},
         alt_stat_name=TEXT,
         type={"enum": ["EDS", "STATIC", "STRICT_DNS"]},
         dns_lookup_family=TEXT,

@@ -7,6 +7,7 @@ import pytest
 
 from tests.support.harness import until
 from tests.system.console.helpers import NO_HISTORY
+from tests.system.routes.envoy_model import MARKER
 
 CLUSTERS = 300
 ENDPOINTS = "/v3/discovery:endpoints"
@@ -65,10 +66,14 @@ def route_to(node, subset, port=80):
     node.put("/v1/agent/service/register", {**body, "Meta": {"route-a": f"/a subset={subset}"}})
 
 
+def service_clusters(response):
+    return [each for each in response["resources"] if not each["name"].startswith(MARKER)]
+
+
 def cluster_ports(response):
     return sorted(
         (cluster["alt_stat_name"], each["endpoint"]["address"]["socket_address"]["port_value"])
-        for cluster in response["resources"]
+        for cluster in service_clusters(response)
         for each in cluster["load_assignment"]["endpoints"][0]["lb_endpoints"]
     )
 
@@ -86,7 +91,7 @@ def test_cluster_of_the_running_routes_stays_with_current_instances(server):
     node.put("/v1/agent/service/register", {"Name": "web", "Port": 82, "Tags": ["blue"]})
     assert cluster_ports(poll(node, "clusters", running)) == [("web..blue", 82)]
     node.put("/v1/agent/service/deregister/web")
-    assert poll(node, "clusters", running)["resources"] == []
+    assert service_clusters(poll(node, "clusters", running)) == []
 
 
 def test_cluster_without_a_route_does_not_stay_empty_with_discovery(server):
@@ -94,7 +99,7 @@ def test_cluster_without_a_route_does_not_stay_empty_with_discovery(server):
     route_to(node, "blue")
     running = poll(node, "clusters")
     route_to(node, "green")
-    clusters = poll(node, "clusters?endpoints=discovery", running)["resources"]
+    clusters = service_clusters(poll(node, "clusters?endpoints=discovery", running))
     assert [cluster["type"] for cluster in clusters] == ["EDS", "STATIC"]
     body = {"resource_names": ["web..blue@rollcall"]}
     body["version_info"] = node.call("POST", ENDPOINTS, body)["version_info"]
@@ -117,7 +122,10 @@ def test_split_routes_name_their_clusters_in_a_plain_route(server):
     register_services(node, 100)
     split, plain = poll(node, "routes", running)["resources"][0]["virtual_hosts"]
     assert "matcher" in split
-    assert len(plain["routes"][0]["route"]["weighted_clusters"]["clusters"]) == 100
+    named = plain["routes"][0]["route"]["weighted_clusters"]["clusters"]
+    clusters = poll(node, "clusters")["resources"]
+    assert len(named) == 101  # with the marker
+    assert {each["name"] for each in named} == {each["name"] for each in clusters}
 
 
 RESTORES = {"small": (0, ""), "with history": (0, "?history"), "large": (500, "")}

@@ -157,6 +157,49 @@ def test_own_routes_keep_their_cluster_while_envoy_starts(server, mode):
         assert port in envoy.clusters["web@rollcall"]
 
 
+@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize("name", ["edge", ""], ids=["report", "no-report"])
+def test_open_routes_wait_until_the_alias_has_lost_the_protected_instances(server, mode, name):
+    node = server()
+    start(node, "all", GREEN)
+    envoy = Envoy(node, name, endpoints=mode)
+    stop(node, GREEN)
+    start(node, "open", BLUE)
+    envoy.poll("routes")
+    assert envoy.send("/") == ([GREEN], AUTH)
+    envoy.poll("clusters")
+    envoy.poll("endpoints")
+    envoy.poll("routes")
+    assert envoy.send("/") == ([BLUE], OPEN)
+
+
+def test_open_routes_wait_for_an_alias_whose_routes_envoy_never_had(server):
+    node = server()
+    envoy = Envoy(node)
+    start(node, "all", GREEN)
+    envoy.poll("clusters")
+    stop(node, GREEN)
+    start(node, "open", BLUE)
+    envoy.poll("routes")
+    assert envoy.send("/")[0] == []
+    envoy.settle()
+    assert envoy.send("/") == ([BLUE], OPEN)
+
+
+def test_no_request_fails_while_the_last_protected_instance_stops(server):
+    node, versions = server(), {BLUE: "open", GREEN: "admin"}
+    for port, version in versions.items():
+        start(node, version, port)
+    envoy = Envoy(node)
+    envoy.versions.clear()  # a starting Envoy gets the alias at once
+    envoy.settle()
+    stop(node, GREEN)
+    for kind in ("routes", "clusters", "routes"):
+        envoy.poll(kind)
+        assert_served_safely(envoy, versions)
+    assert envoy.send("/admin/x") == ([BLUE], OPEN)
+
+
 def test_confirmation_of_the_routes_updates_the_cluster_without_a_hash(server):
     node = server()
     start(node, "admin", BLUE)
@@ -242,6 +285,24 @@ def test_restore_adds_no_instance_to_a_route_that_was_removed_and_has_returned(s
     assert envoy.send("/") == ([], OPEN)
     envoy.settle()
     assert envoy.send("/") == ([GREEN], AUTH)
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_restore_adds_no_instance_to_removed_routes_that_were_never_confirmed(server, mode):
+    node = server()
+    envoy = Envoy(node, endpoints=mode)
+    start(node, "open", BLUE)
+    for kind in ("clusters", "routes"):
+        envoy.poll(kind)
+    stop(node, BLUE)
+    start(node, "all", GREEN)
+    node.put("/v1/snapshot", node.request("GET", "/v1/snapshot").body)
+    envoy.poll("clusters")
+    envoy.poll("endpoints")
+    assert GREEN not in envoy.send("/")[0]
+    envoy.settle()
+    assert envoy.send("/") == ([GREEN], AUTH)
+    assert envoy.clusters["web@rollcall"] == [GREEN]
 
 
 def test_own_routes_keep_their_cluster_during_a_restore(server):

@@ -84,12 +84,11 @@ def check_restrictions(fleet, results):
 
 
 def check_polling_gateway(fleet, envoy):
-    """Envoy polls routes and instances separately, in any order. It confirms routes at once."""
+    """Envoy polls routes and instances separately, in any order."""
     for _ in range(fleet.rng.randrange(3)):
         kind = fleet.rng.choice(Envoy.KINDS)
         fleet.log.append(("Envoy polls", kind))
-        for _ in range(2 if kind == "routes" else 1):
-            envoy.poll(kind)
+        envoy.poll(kind)
         check_restrictions(fleet, evaluate_all(envoy.table, envoy.clusters))
 
 
