@@ -2,8 +2,11 @@
 
 #include <string.h>
 
+#include "base/escape.h"
+
 #define OLD_RELEASE_HINT ". Splits need a newer release of the servers."
 #define LOOKUPS_HINT "-lookups needs release 0.4.0 on all servers, and a finalized upgrade."
+#define MANUAL_PREVIEW_REMARK "at the hosts of this route, " /* see route_release.c */
 
 const char *split_summary(struct cli_call *call, const char *text)
 {
@@ -123,7 +126,35 @@ const struct cli_request *split_store(struct cli_call *call,
     return NULL;
 }
 
+/* Repeats the remarks among @errors on the service's routes that are written as a preview. Without
+ * a split, the server cannot tell such a route from an ordinary one with a host and a subset. */
+static void split_warn_of_manual_previews(struct cli_call *call, const json_t *errors)
+{
+    for (size_t i = 0; i < json_array_size(errors); i++) {
+        const json_t *error = json_array_get(errors, i);
+        const char *remark = object_str(error, "Error");
+        if (slice_ieq(slice_str(object_str(error, "Service")), slice_str(call->args[0])) &&
+            slice_starts(slice_str(remark), SLICE_LIT(MANUAL_PREVIEW_REMARK))) {
+            const char *text = cli_sprintf(call, "%s: %s", object_str(error, "Where"), remark);
+            struct buf *escaped = cli_buf(call);
+            escape_add(escaped, slice_str(text), ESCAPE_FIELD);
+            (void)cli_error(
+                "Warning: %s still has the %s. Without a split, this is no longer reported.",
+                call->args[0], cli_string(escaped));
+        }
+    }
+}
+
 bool split_remove(struct cli_call *call, const struct split_write *write)
 {
-    return split_send(call, NULL, write);
+    struct cli_request *errors = cli_get(call, "/v1/routes/errors");
+    errors->is_auxiliary = true;
+    const bool has_errors = cli_try(errors);
+    if (!split_send(call, NULL, write)) {
+        return false;
+    }
+    if (has_errors) {
+        split_warn_of_manual_previews(call, errors->json);
+    }
+    return true;
 }

@@ -37,7 +37,8 @@ int split_report_conflict(struct cli_call *call, const json_t *found);
 const struct cli_request *split_store(struct cli_call *call,
                                       json_t *groups,
                                       const struct split_write *write);
-/* Deletes the split. Returns false after it has printed an error. */
+/* Deletes the split, and warns about routes that only it marks as previews. Returns false after it
+ * has printed an error. */
 bool split_remove(struct cli_call *call, const struct split_write *write);
 
 #endif

@@ -234,6 +234,20 @@ def test_manual_preview_that_loses_protection_is_reported(server):
     assert errors(node) == ""
 
 
+@pytest.mark.parametrize("command", [("-complete", "shop", "v2"), ("-delete", "shop")])
+def test_end_of_a_split_warns_about_a_manual_preview_that_stays_open(server, command):
+    node = server()
+    split(node, v1=0, v2=100)
+    own = ["/* host=shop.test", "/admin/* host=shop.test auth=required", "/* host=p.test subset=v2"]
+    start(node, "v2", *own)
+    assert "/admin/* is not protected" in node.output("routes", "split", *command)
+    assert served(node, "/admin/x p.test") == "v2"
+    assert errors(node) == "", "without a split, it is an ordinary route"
+    split(node, v1=0, v2=100)
+    start(node, "v2", *own, "/admin/* host=p.test subset=v2 auth=required")
+    assert "still has" not in node.output("routes", "split", *command)
+
+
 @pytest.mark.parametrize(
     "copy",
     [
