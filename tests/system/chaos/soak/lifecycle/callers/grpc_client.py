@@ -103,10 +103,11 @@ class GrpcClient:
         return [call.result(max(give_up - time.monotonic(), 0)) for call in calls]
 
     def _sample(self, service, deadline):
-        reached, dead, calls = set(), set(), 0
+        reached, dead, calls, size = set(), set(), 0, BATCH_MIN
         while True:
-            results = self._call(service, min(max(calls, BATCH_MIN), BATCH_MAX), deadline)
+            results = self._call(service, size, deadline)
             calls += len(results)
+            size = min(calls, BATCH_MAX)
             reached |= {result.backend for result in results} - {None}
             failures = [result for result in results if result.backend is None]
             timed_out = any(result.status == DEADLINE_EXCEEDED for result in failures)
@@ -116,6 +117,10 @@ class GrpcClient:
             ]
             if not reached and any("no healthy instance" in each.text for each in failures):
                 return set()
+            if not unusual and not reached and calls == BATCH_MIN:
+                # So few calls can all go to one frozen instance.
+                deadline, size = time.monotonic() + CALL_TIMEOUT_S, BATCH_MAX
+                continue
             if unusual or not reached:
                 failure = (unusual or failures)[0]
                 return f"gRPC status {failure.status}: {failure.text[:300]}"
