@@ -9,6 +9,8 @@
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_replica.h"
 #include "registry/catalog/owned.h"
+#include "registry/catalog/service_names.h"
+#include "registry/kv/reserved_keys.h"
 #include "registry/routes/route_preview.h"
 #include "registry/routes/route_split.h"
 
@@ -172,6 +174,21 @@ static void list_removed_previews(struct restore_report *report)
     reg_iter_end(&keys);
 }
 
+/* Returns true if @saved is the report of a snapshot agent that was retired or replaced since. A
+ * cluster that has not reached the report's index was rebuilt, and must learn of the agent. */
+static bool is_retired_agent(struct reg_reader *reader, const struct reg_kv *saved)
+{
+    struct reg_kv current;
+    if (!slice_starts(saved->key, SLICE_LIT(SNAPSHOT_AGENT_PREFIX)) || saved->session.len > 0) {
+        return false;
+    }
+    reg_read_begin(reader);
+    const bool is_retired =
+        reg_read_index(reader) > saved->modify_index && !reg_kv_find(reader, saved->key, &current);
+    reg_read_end(reader);
+    return is_retired;
+}
+
 bool report_add_key(struct restore_report *report, struct slice row, struct buf *kept_row)
 {
     struct reg_kv saved;
@@ -182,7 +199,7 @@ bool report_add_key(struct restore_report *report, struct slice row, struct buf 
     }
     if (!route_split_is_key(saved.key, &service) || !route_split_is_value(saved.value)) {
         compare_saved_preview(report, &saved);
-        return false;
+        return is_retired_agent(report->reader, &saved);
     }
     (void)hash_map_put(&report->saved_keys, hash64(HASH64_INIT, saved.key), 0); /* sticky */
     reg_read_begin(report->reader);

@@ -53,9 +53,9 @@ struct restore_report {
 int report_begin(struct restore_report *report, struct reg *store, bool is_secondary);
 /* Compares one valid row of the archive's table "acl". */
 void report_add_acl(struct restore_report *report, struct slice row);
-/* Compares one valid row of the archive's table "kv". Returns true if it is a traffic split that
- * would stop its service, and must not be restored. It then appends the row of the current split to
- * @kept_row, or nothing if there is none. */
+/* Compares one valid row of the archive's table "kv". Returns true if it must not be restored: a
+ * traffic split that would stop its service, or the report of a retired snapshot agent. For a
+ * split, it appends the row of the current one to @kept_row, if there is one. */
 bool report_add_key(struct restore_report *report, struct slice row, struct buf *kept_row);
 /* Returns true, and counts the instance, if this cluster has recorded the deregistration of the
  * instance in @row, a valid row of the archive's table "services". */

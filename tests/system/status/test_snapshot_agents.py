@@ -176,6 +176,28 @@ def test_a_restore_returns_no_old_failure(node, clocks, tmp_path, flags):
     assert backup_problems(node) == ["backup_old"]
 
 
+@pytest.mark.parametrize(
+    ("save_flags", "restore_flags"), [([], []), ([], ["-kv-only"]), (["-history"], [])]
+)
+def test_a_restore_returns_no_retired_agent(node, tmp_path, save_flags, restore_flags):
+    for name in ("retired", "running"):
+        report(node, name)
+    node.output("snapshot", "save", *save_flags, tmp_path / "backup.snap")
+    node.delete(f"/v1/kv/{PREFIX}retired")
+    node.output("snapshot", "restore", *restore_flags, tmp_path / "backup.snap")
+    assert reports(node).keys() == {"running"}
+
+
+def test_a_rebuilt_cluster_learns_of_the_saved_agents(server, tmp_path):
+    lost = server()
+    for _ in range(20):
+        report(lost, "nightly")
+    lost.output("snapshot", "save", tmp_path / "backup.snap")
+    rebuilt = server()
+    rebuilt.output("snapshot", "restore", tmp_path / "backup.snap")
+    assert reports(rebuilt).keys() == {"nightly"}
+
+
 def test_reports_are_validated_and_limited(node):
     for name, body in (("a%20b", {"Interval": "1h"}), ("a", {}), ("a", {"Interval": "-1s"})):
         assert node.request("PUT", f"/v1/x/snapshot-agents/{name}", body).status == 400
