@@ -40,6 +40,7 @@ const char *render_options_parse(const struct api_req *r,
     *out = (struct render_options){
         .is_inline = format != NULL && route_format_has(format, FORMAT_INLINE),
         .has_zone = api_flag(r, "zone"),
+        .resolves_names = api_flag(r, "resolves_names"),
         .auth_by = api_value(r, "auth_by")};
     if (!options_choose(r, "endpoints", "inline", "discovery", &out->is_inline)) {
         return "Invalid value for ?endpoints: must be discovery or inline";

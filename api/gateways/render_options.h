@@ -12,6 +12,7 @@ struct render_options {
     bool is_partial;         /* ?partial: routes that the token has lost may be omitted */
     bool has_zone;           /* ?zone= is present, even if it is empty */
     bool serves_unprotected; /* ?unprotected=serve: a proxy in front authenticates clients */
+    bool resolves_names;     /* ?resolves_names: the caller replaces nginx's host names */
     struct slice auth_by;    /* the gateway's name for its authentication mechanism */
     struct slice listen;
     struct slice ca_file;          /* the trusted CAs for HTTPS instances, at the gateway */

@@ -164,6 +164,7 @@ static struct cli_request *render_request(struct cli_call *call)
     cli_param(q, "trusted_proxies", v->trusted_proxies);
     cli_param(q, "stream_close_delay", resolve_stream_close_delay(v->stream_close_delay));
     cli_param(q, "zone", v->zone);
+    cli_param_if(q, strcmp(call->args[0], "nginx") == 0, "resolves_names");
     return q;
 }
 

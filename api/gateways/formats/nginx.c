@@ -172,7 +172,9 @@ static void nginx_add_upstreams(struct gateway_plan *plan, struct buf *out)
             nginx_add_discovery(plan, u, out);
         }
         nginx_add_servers(plan, u, out);
-        format_report_host_names(plan, u);
+        if (!plan->options.resolves_names) {
+            format_report_host_names(plan, u);
+        }
         /* A POST fails if the service closes an idle connection as nginx reuses it. Common servers
          * wait at least 2 s. */
         buf_add_slice(out, SLICE_LIT("    keepalive 32;\n    keepalive_timeout 1s;\n}\n"));

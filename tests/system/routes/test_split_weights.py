@@ -221,6 +221,15 @@ def test_host_names_that_can_distort_shares_are_reported(node):
     assert formats_that_report(node, "split") == set()
 
 
+def test_the_command_does_not_warn_of_host_names_that_it_resolves(node):
+    register(node, 8001, "stable")
+    register(node, 9000, "canary", Address="localhost")
+    set_split(node, stable=50, canary=50)
+    assert "route features: split" not in node.output("routes", "render", "nginx")
+    assert formats_that_report(node, "split") == {"kong", "nginx"}
+    assert formats_that_report(node, "split", "endpoints=inline&resolves_names") == {"kong"}
+
+
 def test_discovery_that_ignores_weights_is_reported(node):
     register(node, 8001, Weights={"Passing": 9, "Warning": 1})
     register(node, 8002)
