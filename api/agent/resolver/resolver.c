@@ -4,10 +4,10 @@
  *   2. The caller's address has deregistered the ID. Nothing is found, so that a late request does
  *      not affect another host.
  *   3. A record is stored under exactly this ID, on the agent's node or else on another server.
- *   4. The ID is "web@10.0.0.7", and that address has an instance "web".
+ *   4. The ID is "web@10.0.0.7", and that address has a record "web".
  *   5. Exactly one record has the ID with an address suffix.
  *
- * Rule 4 does not apply to checks. Without cluster ownership, only the agent's node is searched.
+ * Without cluster ownership, only the agent's node is searched.
  *
  * The store does not record the removal of a check with a default ID such as "service:web", and
  * below feature version 15 that of any check. If the caller's address has its own instance with the
@@ -196,6 +196,17 @@ static bool resolver_is_default_id(struct slice id, struct slice service_id)
     return rest.len == 0 || rest.p[0] == ':';
 }
 
+/* Applies rule 4. A caller that rule 2 stops has no other ID for a check without a suffix. */
+static bool resolver_check_by_suffix(struct reg_reader *reader,
+                                     const struct resolver_caller *caller,
+                                     struct slice id,
+                                     struct reg_check *out)
+{
+    const struct shared_id parts = shared_id_parse(id);
+    return caller->cluster_owned && parts.address.len > 0 &&
+           reg_owned_find_check_at(reader, parts.address, parts.plain, caller->acl, out);
+}
+
 /* Applies rule 5, and sets *@service_id to the ID of the check's instance without its suffix. */
 static bool resolver_sole_check(struct reg_reader *reader,
                                 const struct resolver_caller *caller,
@@ -237,6 +248,8 @@ enum target_match resolver_find_check(struct reg_reader *reader,
     struct slice service_id;
     if (resolver_exact_check(reader, caller, id, out)) {
         service_id = out->service_id;
+    } else if (resolver_check_by_suffix(reader, caller, id, out)) {
+        return TARGET_OTHER_HOST;
     } else if (!resolver_sole_check(reader, caller, id, out, &service_id)) {
         return TARGET_MISSING;
     }

@@ -183,6 +183,16 @@ def test_a_late_heartbeat_for_a_custom_check_id_reaches_no_other_host(
     assert statuses() == ["critical", "passing"]
 
 
+def test_a_full_check_id_reaches_another_host_after_a_removal(server):
+    node, check = server(), {"CheckID": "ttl", "TTL": "1h"}
+    for host in FIRST, SECOND:
+        register_with_check(node, host, "web", check)
+    assert deregister(node, SECOND) == 200
+    assert send_heartbeat(node, SECOND) == 404
+    node.put(f"/v1/agent/check/pass/ttl@{FIRST}", headers={"X-Forwarded-For": SECOND})
+    assert [each["Status"] for each in node.get("/v1/health/checks/web")] == ["passing"]
+
+
 @pytest.mark.parametrize("address", [FIRST, ""])
 def test_a_host_can_use_its_former_check_id_for_another_address(server, address):
     node, check = server(), {"CheckID": "ttl", "TTL": "1h"}
