@@ -253,11 +253,14 @@ enum target_match resolver_find_check(struct reg_reader *reader,
     } else if (!resolver_sole_check(reader, caller, id, out, &service_id)) {
         return TARGET_MISSING;
     }
+    const bool is_default = resolver_is_default_id(id, service_id);
+    /* "service:web" has no tombstone, unlike "service:web:2", so its heartbeats save that read. */
+    const bool may_have_tombstone = !is_default || id.len > strlen("service:") + service_id.len;
     const bool means_own =
         caller->cluster_owned &&
         (resolver_was_deregistered(reader, caller, service_id) ||
-         reg_owned_check_departed(reader, caller->address, id, out) ||
-         (resolver_is_default_id(id, service_id) && resolver_has_own(reader, caller, service_id)));
+         (may_have_tombstone && reg_owned_check_departed(reader, caller->address, id, out)) ||
+         (is_default && resolver_has_own(reader, caller, service_id)));
     return means_own ? TARGET_MISSING : TARGET_OTHER_HOST;
 }
 
