@@ -184,6 +184,7 @@ struct reads {
     uint64_t retry_ms;
     atomic_uint_fast64_t lease_ms; /* shared: clock_mono_ms() until which we may serve */
     atomic_bool sole;              /* shared: the only voter, and it leads */
+    atomic_bool standalone;        /* shared: sole, and no other server can be ahead of the store */
     /* Since the start the store has caught up, so that it may answer stale reads: */
     atomic_bool filled;  /* shared */
     uint64_t fill_index; /* it has when this is applied; 0: the leader has not told yet */
@@ -264,10 +265,10 @@ struct members {
     atomic_bool stopping; /* shared; repl_retire() */
     atomic_bool spare;    /* shared: ... and the others can go on without this server */
     atomic_uint_fast64_t address_lost_ms; /* shared; repl_set_address_lost() */
-    uint64_t stopping_ms; /* when the core noticed */
-    bool serves;          /* ready.h */
-    atomic_int handover;  /* shared: enum core_handover */
-    uint64_t handed_ms;   /* since when it is done */
+    uint64_t stopping_ms;                 /* when the core noticed */
+    bool serves;                          /* ready.h */
+    atomic_int handover;                  /* shared: enum core_handover */
+    uint64_t handed_ms;                   /* since when it is done */
 };
 
 enum core_handover { HANDOVER_NONE, HANDOVER_WANTED, HANDOVER_DONE };
@@ -478,6 +479,7 @@ void vetting_refuse(struct repl *repl, uint64_t from, const char *why);
 /* ---- reads.c ---- */
 
 bool reads_open(struct reg_read_barrier *self, bool consistent);                   /* any thread */
+bool reads_has_lease(struct repl *repl);                                           /* any thread */
 bool reads_filled(struct reg_read_barrier *self);                                  /* any thread */
 int reads_submit(struct reg_read_barrier *self, struct reg_read_barrier_req *req); /* any thread */
 void reads_init(struct repl *repl);

@@ -56,6 +56,10 @@ struct reg_freshness freshness_read(struct reg_read_barrier *self)
     const uint64_t confirmed_ms = atomic_load(&repl->freshness.confirmed_ms);
     const uint64_t now_ms = clock_mono_ms();
     const uint64_t age_ms = now_ms > confirmed_ms ? now_ms - confirmed_ms : 0;
+    /* Under writes, the store of a healthy leader is often behind for a moment. */
+    if (age_ms < repl->options.election_ms && reads_has_lease(repl)) {
+        return (struct reg_freshness){.age_ms = 0, .has_leader = true};
+    }
     return (struct reg_freshness){.age_ms = confirmed_ms == 0 ? REG_AGE_UNKNOWN_MS : age_ms,
                                   .has_leader = atomic_load(&repl->freshness.has_leader)};
 }

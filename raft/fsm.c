@@ -100,6 +100,7 @@ static void fsm_set_committed(struct fsm *fsm, uint64_t index)
     pthread_mutex_lock(&fsm->lock);
     /* Entries that an installed state holds already are passed over by the store. */
     fsm->committed = index > fsm->committed ? index : fsm->committed;
+    atomic_store(&fsm->is_behind, fsm->pushed > fsm->committed);
     pthread_mutex_unlock(&fsm->lock);
 }
 
@@ -313,6 +314,7 @@ void fsm_push(struct fsm *fsm,
     bool was_empty = list_empty(&fsm->entries);
     list_push(&fsm->entries, &en->link);
     fsm->pushed = index;
+    atomic_store(&fsm->is_behind, fsm->pushed > fsm->committed);
     fsm->count++;
     fsm->bytes += entry.len;
     pthread_mutex_unlock(&fsm->lock);
@@ -328,6 +330,11 @@ bool fsm_full(struct fsm *fsm)
     fsm->was_full = fsm->was_full || full;
     pthread_mutex_unlock(&fsm->lock);
     return full;
+}
+
+bool fsm_is_behind(struct fsm *fsm)
+{
+    return atomic_load(&fsm->is_behind);
 }
 
 uint64_t fsm_reached(struct fsm *fsm, uint64_t applied)

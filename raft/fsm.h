@@ -10,6 +10,7 @@
 #define RAFT_FSM_H_
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -48,9 +49,10 @@ struct fsm {
     size_t bytes;
     uint64_t pushed; /* index of the newest entry pushed; 0 before */
     uint64_t committed;
-    uint64_t notify_at; /* call progress() when this is committed; UINT64_MAX: never */
-    char *install;      /* a received state to put in place; NULL: none */
-    int install_status; /* of the last one */
+    atomic_bool is_behind; /* pushed > committed; written under the lock, read without it */
+    uint64_t notify_at;    /* call progress() when this is committed; UINT64_MAX: never */
+    char *install;         /* a received state to put in place; NULL: none */
+    int install_status;    /* of the last one */
     struct errmsg install_why;
     bool was_full;
     bool stopping;
@@ -87,6 +89,9 @@ void fsm_push(struct fsm *fsm,
               unsigned n);
 /* Any thread: should the core hold back? */
 bool fsm_full(struct fsm *fsm);
+/* Returns true if readers of the store cannot see every pushed entry yet. Any thread may call it,
+ * and it takes no lock. */
+bool fsm_is_behind(struct fsm *fsm);
 
 /* Core only: up to where the store holds everything, when the library has applied up to @applied.
  * Barriers and changes of the configuration carry no command and are never pushed, so once all that

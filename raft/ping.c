@@ -72,7 +72,7 @@ void ping_step(struct repl *repl)
     const uint64_t term = status_term(repl);
     const uint64_t applied_index = fsm_reached(&repl->machine.fsm, repl->raft.last_applied);
     const uint64_t now_ms = core_now_ms(repl);
-    const bool has_quorum = reads_open(&repl->read_barrier, false);
+    const bool has_quorum = reads_has_lease(repl);
     pthread_mutex_lock(&status->lock);
     if (term != 0 && term != repl->ping.term) {
         contact_expect(&status->contact, now_ms);

@@ -5,7 +5,10 @@
  * The leader knows it for default reads as long as a majority has answered it lately (the lease).
  * For consistent reads it asks a majority whether it still leads (a round, readindex.h). Another
  * server asks the leader, which answers with the index; reads that come meanwhile share the next
- * question. */
+ * question.
+ *
+ * The leader's store is no exception: it can apply a committed entry later than a follower's store.
+ * A read at the leader skips the barrier only while its store has every committed entry. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -35,14 +38,23 @@ struct read_ask {
     bool consistent;
 };
 
+bool reads_has_lease(struct repl *repl)
+{
+    return atomic_load_explicit(&repl->reads.sole, memory_order_acquire) ||
+           clock_mono_ms() < atomic_load_explicit(&repl->reads.lease_ms, memory_order_acquire);
+}
+
+/* An entry is pushed to the state machine before another server learns that it is committed
+ * (guard_send()). If any server has shown it, fsm_is_behind() is true or this store has it. */
 bool reads_open(struct reg_read_barrier *self, bool consistent)
 {
     struct repl *repl = container_of(self, struct repl, read_barrier);
-    if (atomic_load_explicit(&repl->reads.sole, memory_order_acquire)) {
+    if (atomic_load_explicit(&repl->reads.standalone, memory_order_acquire)) {
         return true;
     }
-    return !consistent &&
-           clock_mono_ms() < atomic_load_explicit(&repl->reads.lease_ms, memory_order_acquire);
+    const bool leads = consistent ? atomic_load_explicit(&repl->reads.sole, memory_order_acquire)
+                                  : reads_has_lease(repl);
+    return leads && !fsm_is_behind(&repl->machine.fsm);
 }
 
 bool reads_filled(struct reg_read_barrier *self)
@@ -180,7 +192,13 @@ static void reads_renew_lease(struct repl *repl)
         }
     }
     atomic_store_explicit(&repl->reads.lease_ms, until, memory_order_release);
-    atomic_store_explicit(&repl->reads.sole, leads && core_sole_voter(repl), memory_order_release);
+    const bool sole = leads && core_sole_voter(repl);
+    atomic_store_explicit(&repl->reads.sole, sole, memory_order_release);
+    /* A server that has just been removed may be ahead until the store has caught up once. */
+    const bool standalone =
+        sole && repl->raft.configuration.n == 1 &&
+        (atomic_load(&repl->reads.standalone) || !fsm_is_behind(&repl->machine.fsm));
+    atomic_store_explicit(&repl->reads.standalone, standalone, memory_order_release);
 }
 
 /* A server that has just started, or was away, has caught up once it has applied what the leader
@@ -215,7 +233,7 @@ static void reads_track_filled(struct repl *repl)
 
 static void reads_serve_as_leader(struct repl *repl, struct read_wait *wait)
 {
-    if (!wait->consistent && reads_open(&repl->read_barrier, false)) {
+    if (!wait->consistent && reads_has_lease(repl)) {
         reads_answer_at(wait, repl->raft.commit_index);
         return;
     }
@@ -417,6 +435,7 @@ void reads_init(struct repl *repl)
     readindex_init(&reads->rounds, reads_ask_terms, repl);
     atomic_init(&reads->lease_ms, 0);
     atomic_init(&reads->sole, false);
+    atomic_init(&reads->standalone, false);
     atomic_init(&reads->filled, false);
 }
 

@@ -378,6 +378,10 @@ static int guard_send(struct raft_io *io,
     } else if (m.type == RAFT_IO_APPEND_ENTRIES) {
         guard_clamp(&m);
         guard_keep(g, &m);
+        /* No follower may apply an entry before it is handed to our state machine (reads.c). */
+        if (m.append_entries.leader_commit > raft_last_applied(g->raft)) {
+            m.append_entries.leader_commit = raft_last_applied(g->raft);
+        }
         m.server_id = guard_yields(g) ? 0 : m.server_id; /* L11 */
     } else if (m.type == RAFT_IO_REQUEST_VOTE_RESULT && !m.request_vote_result.vote_granted &&
                m.request_vote_result.term < g->raft->current_term) {

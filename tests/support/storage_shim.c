@@ -1,7 +1,8 @@
 /* Preloaded by the storage tests. It appends each call that creates a name or syncs a file to the
  * file $SHIM_TRACE. While the file $SHIM_FAIL exists, directory syncs fail. While the file
  * $SHIM_STALL exists, syncs of the state directory block. While the file $SHIM_STALL_CHECKPOINT
- * exists, syncs of the state file block. */
+ * exists, syncs of the state file block. While the file $SHIM_STALL_COMMIT exists, writes to the
+ * state file block, so the store applies no log entry. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -31,21 +32,34 @@ static void trace(const char *call, const char *path, const char *other)
     }
 }
 
+/* Gets the path of @fd. The caller has zeroed @path. Returns false on failure. */
+static bool read_path(int fd, char path[PATH_MAX])
+{
+    char link[64];
+    (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    return readlink(link, path, PATH_MAX - 1) >= 0;
+}
+
+static bool is_state_file(int fd)
+{
+    char path[PATH_MAX] = "";
+    const char *name = read_path(fd, path) ? strrchr(path, '/') : NULL;
+    return name != NULL && strstr(name, ".mdb") != NULL;
+}
+
 /* Records the sync without performing it. */
 static int trace_sync(int fd)
 {
-    char link[64];
     char path[PATH_MAX] = "";
     struct stat st;
-    (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-    if (readlink(link, path, sizeof path - 1) < 0 || fstat(fd, &st) != 0) {
+    if (!read_path(fd, path) || fstat(fd, &st) != 0) {
         return -1;
     }
     const char *name = strrchr(path, '/');
     while (name != NULL && strcmp(name, "/state") == 0 && switched_on("SHIM_STALL")) {
         (void)usleep(10000);
     }
-    while (name != NULL && strstr(name, ".mdb") != NULL && switched_on("SHIM_STALL_CHECKPOINT")) {
+    while (switched_on("SHIM_STALL_CHECKPOINT") && is_state_file(fd)) {
         (void)usleep(10000);
     }
     if (S_ISDIR(st.st_mode) && switched_on("SHIM_FAIL")) {
@@ -65,6 +79,14 @@ int fsync(int fd)
 int fdatasync(int fd)
 {
     return trace_sync(fd);
+}
+
+ssize_t pwrite(int fd, const void *bytes, size_t len, off_t at)
+{
+    while (switched_on("SHIM_STALL_COMMIT") && is_state_file(fd)) {
+        (void)usleep(10000);
+    }
+    return syscall(SYS_pwrite64, fd, bytes, len, at);
 }
 
 int mkdir(const char *path, mode_t mode)

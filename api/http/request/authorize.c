@@ -431,6 +431,16 @@ static bool can_authorize_tentatively(const struct request *r)
            reg_proposer_status(server->proposer).contact.state == REG_CONTACT_OK;
 }
 
+/* Returns true for a write at a leader with a lease. Its store has every acknowledged change
+ * of the ACLs, so the write need not wait for the entries that are being applied. */
+static bool is_write_under_lease(const struct request *r)
+{
+    struct reg_read_barrier *barrier = r->pub.server->read_barrier;
+    return r->pub.method != API_GET && barrier != NULL &&
+           reg_proposer_status(r->pub.server->proposer).leads &&
+           barrier->freshness(barrier).age_ms == 0;
+}
+
 void authorize_request(struct request *r, void (*go_on)(struct request *r))
 {
     int rc;
@@ -441,7 +451,8 @@ void authorize_request(struct request *r, void (*go_on)(struct request *r))
     }
     const uint64_t index = reg_published_index(r->pub.server->store); /* before the token is read */
     bool known = find_who(r, &rc) || is_for_everybody(r);
-    if ((known && !is_weighty(r)) || read_barrier_open(r->loop, false)) {
+    if ((known && !is_weighty(r)) || read_barrier_open(r->loop, false) ||
+        (known && is_write_under_lease(r))) {
         enter(r, rc);
     } else if (is_stale_read_without_leader(r)) {
         on_read_barrier(r, E_NOTLEADER);

@@ -706,6 +706,28 @@ static void followers_are_told_of_a_commit_once(void **state)
     end();
 }
 
+static void on_sent(struct raft_io_send *req, int status)
+{
+    (void)req;
+    (void)status;
+}
+
+/* Reads at the leader rely on this, whenever the library sends its messages. */
+static void followers_are_not_told_of_a_commit_before_it_is_applied(void **state)
+{
+    (void)state;
+    begin(1, 0, (raft_term[]){1}, 1);
+    win();
+    struct raft_io_send req;
+    struct raft_message m = heartbeat(2, 2, 2);
+    m.append_entries.leader_commit = raft_last_applied(&t.raft) + 1;
+    assert_int_equal(t.guard.io.send(&t.guard.io, &req, &m, on_sent), 0);
+    assert_int_equal(t.sent[t.n_sent - 1].append_entries.leader_commit, raft_last_applied(&t.raft));
+    written(0);
+    settle();
+    end();
+}
+
 static void a_majority_is_as_old_as_the_answer_that_completes_it(void **state)
 {
     (void)state;
@@ -938,6 +960,7 @@ int main(void)
         cmocka_unit_test(s16_an_old_message_takes_no_commit_back),
         cmocka_unit_test(s17_a_leader_of_the_past_gets_no_consent),
         cmocka_unit_test(followers_are_told_of_a_commit_once),
+        cmocka_unit_test(followers_are_not_told_of_a_commit_before_it_is_applied),
         cmocka_unit_test(a_majority_is_as_old_as_the_answer_that_completes_it),
         cmocka_unit_test(l5_a_message_carries_a_bounded_number_of_bytes),
         cmocka_unit_test(a_message_against_the_rules_is_dropped),

@@ -86,6 +86,7 @@ static void record_stall(uint64_t ended_ms)
 static void set_store_lag(bool lags)
 {
     repl.machine.fsm.count = lags ? 1 : 0;
+    repl.machine.fsm.is_behind = lags;
     repl.machine.fsm.committed = lags ? BARRIER_INDEX - 2 : BARRIER_INDEX - 1;
 }
 
@@ -94,7 +95,7 @@ static bool response_grants_lease(uint64_t read_ms)
 {
     followers_heard(&repl.guard.followers, TERM, 2, BARRIER_INDEX, read_ms);
     reads_step(&repl);
-    return reads_open(&repl.read_barrier, false);
+    return reads_has_lease(&repl);
 }
 
 static void on_call_answered(void *arg, int status, struct slice body)
@@ -164,6 +165,55 @@ static void a_new_leader_has_no_lease_until_its_store_has_caught_up(void **state
     assert_false(response_grants_lease(now_ms));
     set_store_lag(false);
     assert_true(response_grants_lease(now_ms));
+}
+
+/* Simulates a command of this term that is committed, and that the store may have applied. */
+static void commit_command(bool is_applied)
+{
+    struct fsm *fsm = &repl.machine.fsm;
+    repl.raft.commit_index = repl.raft.last_applied = fsm->pushed = BARRIER_INDEX + 1;
+    fsm->committed = is_applied ? BARRIER_INDEX + 1 : BARRIER_INDEX;
+    fsm->count = is_applied ? 0 : 1;
+    fsm->is_behind = !is_applied;
+}
+
+static void a_read_at_the_leader_waits_for_its_store(void **state)
+{
+    (void)state;
+    static struct reg_read_barrier_req read = {.reply = {.to = &replies, .done = on_reply}};
+    repl.reads.in.wake = NULL;
+    list_init(&read.reply.link);
+    commit_command(false);
+    assert_true(response_grants_lease(now_ms));
+    assert_false(reads_open(&repl.read_barrier, false));
+    assert_int_equal(reads_submit(&repl.read_barrier, &read), 0);
+    reads_step(&repl);
+    assert_int_equal(reg_replies_run(&replies), 0);
+    commit_command(true);
+    assert_true(reads_open(&repl.read_barrier, false));
+    reads_step(&repl);
+    assert_int_equal(reg_replies_run(&replies), 1);
+    assert_int_equal(read.status, 0);
+}
+
+static void a_sole_voter_waits_for_its_store_only_if_a_replica_can_be_ahead(void **state)
+{
+    (void)state;
+    static struct raft_server servers[] = {{.id = 1, .role = RAFT_VOTER},
+                                           {.id = 2, .role = RAFT_STANDBY}};
+    repl.raft.configuration = (struct raft_configuration){.servers = servers, .n = 2};
+    commit_command(false);
+    reads_step(&repl);
+    assert_false(reads_open(&repl.read_barrier, false));
+    assert_false(reads_open(&repl.read_barrier, true));
+    repl.raft.configuration.n = 1; /* The removed replica has applied the command. */
+    reads_step(&repl);
+    assert_false(reads_open(&repl.read_barrier, true));
+    commit_command(true);
+    reads_step(&repl);
+    commit_command(false);
+    reads_step(&repl);
+    assert_true(reads_open(&repl.read_barrier, true));
 }
 
 static void a_new_leader_holds_its_own_renewals_until_its_store_has_caught_up(void **state)
@@ -323,6 +373,8 @@ int main(void)
         LEADER_TEST(responses_that_waited_in_a_stall_grant_no_lease),
         LEADER_TEST(responses_that_waited_in_a_stall_grant_no_lease_later),
         LEADER_TEST(a_new_leader_has_no_lease_until_its_store_has_caught_up),
+        LEADER_TEST(a_read_at_the_leader_waits_for_its_store),
+        LEADER_TEST(a_sole_voter_waits_for_its_store_only_if_a_replica_can_be_ahead),
         LEADER_TEST(a_new_leader_holds_its_own_renewals_until_its_store_has_caught_up),
         LEADER_TEST(a_new_leader_refuses_forwarded_renewals_until_its_store_has_caught_up),
         LEADER_TEST(a_stall_does_not_count_toward_the_removal_of_a_failed_server),
