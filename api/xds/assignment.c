@@ -7,7 +7,6 @@
 #include "api/xds/assignment.h"
 
 #include "api/xds/resources.h"
-#include "base/hash.h"
 #include "registry/ports.h"
 #include "registry/selection/candidate.h"
 #include "registry/zones/zone.h"
@@ -16,23 +15,57 @@
 static const double weight_total = 1e8;
 
 struct endpoint {
-    uint64_t hash;
-    struct ip ip;
-    uint16_t port;
+    struct xds_address address;
     unsigned priority;
     double portion;
 };
 
 /* ---- reading ---- */
 
-static struct xds_instance assignment_instance(const struct candidates *all, int32_t port)
+static struct xds_instance assignment_instance(const struct candidate *candidate,
+                                               const struct reg_service *service,
+                                               int32_t port)
 {
-    struct xds_instance instance = {.member = all->candidate.member, .port = (uint16_t)port};
+    struct xds_instance instance = {.member = candidate->member, .port = (uint16_t)port};
     if (port > 0 && port <= UINT16_MAX &&
-        ip_parse(candidate_address(&all->candidate, &all->instance), &instance.ip)) {
+        ip_parse(candidate_address(candidate, service), &instance.ip)) {
         instance.ip = ip_unmap(instance.ip);
     }
     return instance;
+}
+
+/* Returns false if memory is exhausted. An unusable instance is skipped. */
+static bool assignment_add_address(struct xds_addresses *out, const struct xds_instance *instance)
+{
+    const struct xds_address address = xds_address_of(instance->ip, instance->port);
+    return instance->ip.len == 0 || vector_push(&out->list, &address);
+}
+
+/* Adds @service if it belongs to the target. Returns false if memory is exhausted. */
+static bool assignment_read_instance(struct xds_instances *out,
+                                     struct candidate_reader *reader,
+                                     const struct reg_service *service)
+{
+    const struct xds_target *target = &out->target;
+    struct candidate candidate;
+    const bool is_passing = candidate_read(reader, service, true, &candidate);
+    int32_t port = service->port;
+    if (candidate.node == NULL ||
+        (target->tag.len > 0 && !reg_list_has(service->tags, target->tag, true)) ||
+        (target->port.len > 0 && !reg_ports_find(service, target->port, &port))) {
+        return true;
+    }
+    if (is_passing && out->is_zone_aware) {
+        candidate_read_zone(&candidate, service);
+    }
+    const struct xds_instance instance = assignment_instance(&candidate, service, port);
+    if (!is_passing) {
+        return assignment_add_address(&out->unhealthy, &instance);
+    }
+    if (instance.ip.len == 0 && out->n_unusable++ == 0) {
+        out->unusable_id = service->id;
+    }
+    return vector_push(&out->list, &instance);
 }
 
 static bool assignment_is_hidden(struct reg_reader *rd, struct slice service)
@@ -55,25 +88,15 @@ bool xds_instances_read(struct xds_instances *out, struct reg_reader *rd, struct
         (void)route_split_find_for_lookups(rd, target.service, &out->split); /* or no groups */
     }
     out->is_zone_aware = zone_service_is_aware(rd, target.service);
-    struct candidates all;
+    struct candidate_reader reader = {.rd = rd};
+    struct reg_iter all;
+    struct reg_service service;
     bool has_memory = true;
-    candidates_begin(&all, rd, target.service, true);
-    while (has_memory && candidates_next(&all)) {
-        int32_t port = all.instance.port;
-        if ((target.tag.len > 0 && !reg_list_has(all.instance.tags, target.tag, true)) ||
-            (target.port.len > 0 && !reg_ports_find(&all.instance, target.port, &port))) {
-            continue;
-        }
-        if (out->is_zone_aware) {
-            candidate_read_zone(&all.candidate, &all.instance);
-        }
-        const struct xds_instance instance = assignment_instance(&all, port);
-        if (instance.ip.len == 0 && out->n_unusable++ == 0) {
-            out->unusable_id = all.instance.id;
-        }
-        has_memory = vector_push(&out->list, &instance);
+    reg_instances(rd, &all, target.service);
+    while (has_memory && reg_instances_next(&all, &service)) {
+        has_memory = assignment_read_instance(out, &reader, &service);
     }
-    candidates_end(&all);
+    reg_iter_end(&all);
     out->is_hidden = out->list.len == 0 && assignment_is_hidden(rd, target.service);
     out->is_filtered = out->list.len == 0 && reg_read_hid(rd);
     return has_memory;
@@ -82,6 +105,21 @@ bool xds_instances_read(struct xds_instances *out, struct reg_reader *rd, struct
 void xds_instances_fini(struct xds_instances *instances)
 {
     vector_fini(&instances->list);
+    vector_fini(&instances->unhealthy.list);
+}
+
+bool xds_instances_note_departures(const struct xds_instances *instances,
+                                   struct xds_departures *departures,
+                                   uint64_t now_s)
+{
+    struct xds_addresses passing = {0};
+    for (size_t i = 0; i < instances->list.len; i++) {
+        if (!assignment_add_address(&passing, &instances->list.items[i])) {
+            vector_fini(&passing.list);
+            return false;
+        }
+    }
+    return xds_departures_update(departures, &passing, &instances->unhealthy, now_s);
 }
 
 /* ---- encoding ---- */
@@ -133,36 +171,21 @@ static size_t assignment_collect(const struct xds_instances *instances,
     for (size_t i = 0; i < instances->list.len; i++) {
         const struct xds_instance *instance = &instances->list.items[i];
         const struct selection_place place = selection_place(&selection, &instance->member);
-        const struct slice address = slice_of((const char *)instance->ip.bytes, instance->ip.len);
-        if (address.len > 0 && place.portion > 0) {
-            out[count++] = (struct endpoint){
-                .hash = hash64_mix(hash64(hash64_mix(HASH64_INIT + instance->port), address)),
-                .ip = instance->ip,
-                .port = instance->port,
-                .priority = place.role == SELECTION_BACKUP,
-                .portion = place.portion};
+        if (instance->ip.len > 0 && place.portion > 0) {
+            out[count++] =
+                (struct endpoint){.address = xds_address_of(instance->ip, instance->port),
+                                  .priority = place.role == SELECTION_BACKUP,
+                                  .portion = place.portion};
         }
     }
     return count;
-}
-
-static int endpoint_compare_address(const struct endpoint *a, const struct endpoint *b)
-{
-    if (a->hash != b->hash) {
-        return a->hash < b->hash ? -1 : 1;
-    }
-    if (a->port != b->port) {
-        return a->port - b->port;
-    }
-    return slice_cmp(slice_of((const char *)a->ip.bytes, a->ip.len),
-                     slice_of((const char *)b->ip.bytes, b->ip.len));
 }
 
 static int endpoint_order(const void *left, const void *right)
 {
     const struct endpoint *a = left;
     const struct endpoint *b = right;
-    const int order = endpoint_compare_address(a, b);
+    const int order = xds_address_compare(&a->address, &b->address);
     return order != 0 ? order : (int)a->priority - (int)b->priority;
 }
 
@@ -172,7 +195,8 @@ static size_t assignment_merge(struct endpoint *endpoints, size_t count)
 {
     size_t kept = 0;
     for (size_t i = 0; i < count; i++) {
-        if (kept == 0 || endpoint_compare_address(&endpoints[kept - 1], &endpoints[i]) != 0) {
+        if (kept == 0 ||
+            xds_address_compare(&endpoints[kept - 1].address, &endpoints[i].address) != 0) {
             endpoints[kept++] = endpoints[i];
         } else if (endpoints[kept - 1].priority == endpoints[i].priority) {
             endpoints[kept - 1].portion += endpoints[i].portion;
@@ -199,9 +223,47 @@ static void assignment_add_failure(const struct xds_instances *instances, struct
     buf_fini(&reason);
 }
 
-unsigned xds_instances_encode(const struct xds_instances *instances,
-                              struct slice zone,
+static void assignment_vacate(const struct xds_address *address,
+                              size_t index,
+                              unsigned n_priorities,
                               struct buf *out)
+{
+    for (unsigned priority = 0; priority < n_priorities; priority++) {
+        xds_body_add_vacancy(out, address->ip, address->port, priority,
+                             (unsigned)index * n_priorities + priority);
+    }
+}
+
+/* Adds vacancies for the recent departures, and for passing addresses that are not among the
+ * sorted @endpoints, such as those with 0% of a split. A client may have had them in any priority.
+ * No priority is added for them: C-core would fail over to it while it connects, and fail calls. */
+static void assignment_add_vacancies(const struct xds_departures *departures,
+                                     const struct endpoint *endpoints,
+                                     size_t count,
+                                     unsigned n_priorities,
+                                     struct buf *out)
+{
+    for (size_t i = 0; i < departures->recent.len; i++) {
+        assignment_vacate(&departures->recent.items[i].address, i, n_priorities, out);
+    }
+    size_t next = 0;
+    size_t n_unselected = 0;
+    for (size_t i = 0; i < departures->passing.list.len && n_unselected < XDS_DEPARTURES_MAX; i++) {
+        const struct xds_address *address = &departures->passing.list.items[i];
+        if (next < count && xds_address_compare(address, &endpoints[next].address) == 0) {
+            next++;
+        } else {
+            assignment_vacate(address, departures->recent.len + n_unselected, n_priorities, out);
+            n_unselected++;
+        }
+    }
+}
+
+unsigned xds_instances_encode(const struct xds_instances *instances,
+                              const struct xds_departures *departures,
+                              struct slice zone,
+                              struct buf *out,
+                              struct buf *vacancies)
 {
     struct endpoint *endpoints = reallocarray(NULL, instances->list.len + 1, sizeof *endpoints);
     if (endpoints == NULL) {
@@ -216,15 +278,19 @@ unsigned xds_instances_encode(const struct xds_instances *instances,
     for (size_t i = 0; i < sample; i++) {
         first_priority = MIN(first_priority, endpoints[i].priority);
     }
+    unsigned n_priorities = 1;
     for (size_t i = 0; i < sample; i++) {
         const struct endpoint *endpoint = &endpoints[i];
         const uint32_t weight = (uint32_t)(endpoint->portion * weight_total);
-        xds_body_add_endpoint(out, endpoint->ip, endpoint->port, MAX(weight, 1),
-                              endpoint->priority - first_priority);
+        const unsigned priority = endpoint->priority - first_priority;
+        xds_body_add_endpoint(out, endpoint->address.ip, endpoint->address.port, MAX(weight, 1),
+                              priority);
+        n_priorities = MAX(n_priorities, priority + 1);
     }
     if (count == 0) {
         assignment_add_failure(instances, out);
     }
+    assignment_add_vacancies(departures, endpoints, sample, n_priorities, vacancies);
     free(endpoints);
     return (unsigned)sample;
 }

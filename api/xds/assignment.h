@@ -5,12 +5,13 @@
 #ifndef API_XDS_ASSIGNMENT_H_
 #define API_XDS_ASSIGNMENT_H_
 
+#include "api/xds/departures.h"
 #include "api/xds/target.h"
 #include "base/net/ip.h"
 #include "base/vector.h"
 #include "registry/selection/selection.h"
 
-/* Clients accept a message of 4 MiB, and an endpoint needs up to 110 bytes. */
+/* Clients accept a message of 4 MiB. An endpoint or a vacancy needs up to 112 bytes. */
 enum { XDS_ENDPOINTS_MAX = 32768 };
 
 struct xds_instance {
@@ -23,7 +24,8 @@ struct xds_instance {
 struct xds_instances {
     struct xds_target target;
     VECTOR(struct xds_instance) list;
-    struct route_split split; /* without groups unless it applies */
+    struct xds_addresses unhealthy; /* of the other instances with that tag and port */
+    struct route_split split;       /* without groups unless it applies */
     bool is_zone_aware;
     bool is_hidden;   /* the service has instances of some health, and the ACL filter hides all */
     bool is_filtered; /* @list is empty, and the ACL filter hides some instance */
@@ -35,14 +37,22 @@ struct xds_instances {
 bool xds_instances_read(struct xds_instances *out, struct reg_reader *rd, struct xds_target target);
 void xds_instances_fini(struct xds_instances *instances);
 
+/* Updates @departures with this reading. Returns false if memory is exhausted. */
+bool xds_instances_note_departures(const struct xds_instances *instances,
+                                   struct xds_departures *departures,
+                                   uint64_t now_s);
+
 /* Appends a sentence about a tag of the split that has a percentage and only unusable instances,
  * if there is one. The sentence continues the text in @cause, and has no final period. */
 void xds_instances_explain_split(const struct xds_instances *instances, struct buf *cause);
 
 /* Appends the body of the assignment for a caller in @zone, which is empty unless the service is
- * zone-aware. Returns the number of endpoints. Above XDS_ENDPOINTS_MAX, it writes a sample. */
+ * zone-aware. Returns the number of endpoints. Above XDS_ENDPOINTS_MAX, it writes a sample.
+ * @vacancies receives the further localities for @departures, which must know this reading. */
 unsigned xds_instances_encode(const struct xds_instances *instances,
+                              const struct xds_departures *departures,
                               struct slice zone,
-                              struct buf *out);
+                              struct buf *out,
+                              struct buf *vacancies);
 
 #endif

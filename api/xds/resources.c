@@ -192,24 +192,34 @@ void xds_response_add_assignment(struct buf *out, struct slice name, size_t body
 
 /* ---- the body of an assignment ---- */
 
-void xds_body_add_endpoint(struct buf *out,
-                           struct ip ip,
-                           uint16_t port,
-                           uint32_t weight,
-                           unsigned priority)
+/* A client reconnects to an instance whose locality changes, so its zone is not in the name. The
+ * priority is, because C-core recognizes a priority by the names of its localities. */
+static void resources_add_locality(struct buf *out, struct ip ip, uint16_t port, unsigned priority)
 {
     char host[IP_TEXT_SIZE];
     (void)ip_format(ip, host);
-    const size_t endpoints = protobuf_begin(out, ASSIGNMENT_ENDPOINTS);
-    /* A client reconnects to an instance whose locality changes, so only the address is in it. */
     const size_t locality = protobuf_begin(out, ENDPOINTS_LOCALITY);
     const size_t sub_zone = protobuf_begin(out, LOCALITY_SUB_ZONE);
     buf_add_str(out, host);
     buf_add_char(out, ':');
     buf_add_u64(out, port);
+    if (priority > 0) {
+        buf_add_char(out, '/');
+        buf_add_u64(out, priority);
+    }
     protobuf_end(out, sub_zone);
     protobuf_end(out, locality);
+}
 
+/* Adds the fields that follow the name of a locality. */
+static void resources_add_endpoint(struct buf *out,
+                                   struct ip ip,
+                                   uint16_t port,
+                                   uint32_t weight,
+                                   unsigned priority)
+{
+    char host[IP_TEXT_SIZE];
+    (void)ip_format(ip, host);
     const size_t lb_endpoint = protobuf_begin(out, ENDPOINTS_LB_ENDPOINTS);
     const size_t endpoint = protobuf_begin(out, LB_ENDPOINT_ENDPOINT);
     const size_t address = protobuf_begin(out, ENDPOINT_ADDRESS);
@@ -225,6 +235,31 @@ void xds_body_add_endpoint(struct buf *out,
     if (priority > 0) {
         protobuf_add_uint(out, ENDPOINTS_PRIORITY, priority);
     }
+}
+
+void xds_body_add_endpoint(struct buf *out,
+                           struct ip ip,
+                           uint16_t port,
+                           uint32_t weight,
+                           unsigned priority)
+{
+    const size_t endpoints = protobuf_begin(out, ASSIGNMENT_ENDPOINTS);
+    resources_add_locality(out, ip, port, priority);
+    resources_add_endpoint(out, ip, port, weight, priority);
+    protobuf_end(out, endpoints);
+}
+
+void xds_body_add_vacancy(struct buf *out,
+                          struct ip ip,
+                          uint16_t port,
+                          unsigned priority,
+                          unsigned number)
+{
+    /* Clients reject a repeated address, and a failure has 127.0.0.1. */
+    const struct ip loopback = {{127, 1, (uint8_t)(number >> 8), (uint8_t)number}, IPV4_LEN};
+    const size_t endpoints = protobuf_begin(out, ASSIGNMENT_ENDPOINTS);
+    resources_add_locality(out, ip, port, priority);
+    resources_add_endpoint(out, loopback, 0, 1, priority);
     protobuf_end(out, endpoints);
 }
 

@@ -28,6 +28,13 @@ void xds_body_add_endpoint(struct buf *out,
                            uint16_t port,
                            uint32_t weight,
                            unsigned priority);
+/* Adds the locality of such an endpoint with a placeholder instead, which accepts no connection.
+ * @number is below 32,768, and differs for each placeholder of an assignment. */
+void xds_body_add_vacancy(struct buf *out,
+                          struct ip ip,
+                          uint16_t port,
+                          unsigned priority,
+                          unsigned number);
 /* Writes a whole body that makes every call fail at once. Most clients show @reason. */
 void xds_body_add_failure(struct buf *out, struct slice reason);
 

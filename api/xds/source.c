@@ -37,6 +37,7 @@ struct xds_source {
     struct xds_fetch fetch;
     bool has_fetched; /* since the last tick */
     int error;        /* E_CONN, E_DENIED, E_UNSUPPORTED, or another error that may pass */
+    struct xds_departures departures;
 
     /* The last reading. */
     uint64_t n_readings;
@@ -106,8 +107,11 @@ static const struct xds_assignment *source_find_for(const struct xds_source *sou
 static void source_clear(struct xds_source *source)
 {
     for (size_t i = 0; i < source->assignments.len; i++) {
-        source->context->assignment_bytes -= source->assignments.items[i].shared->body.len;
-        answer_unref(source->assignments.items[i].shared);
+        struct xds_assignment *assignment = &source->assignments.items[i];
+        source->context->assignment_bytes -=
+            assignment->shared->body.len + assignment->vacancies.len;
+        answer_unref(assignment->shared);
+        buf_fini(&assignment->vacancies);
     }
     source->assignments.len = 0;
     hash_map_clear(&source->zones);
@@ -129,14 +133,18 @@ static bool source_encode(struct xds_source *source,
     }
     struct buf *body = &assignment.shared->body;
     const struct slice zone = assignment.zone_key != NO_ZONE ? watcher->zone : slice_of(NULL, 0);
-    assignment.n_endpoints = xds_instances_encode(instances, zone, body);
+    assignment.n_endpoints =
+        xds_instances_encode(instances, &source->departures, zone, body, &assignment.vacancies);
     buf_shrink(body);
+    buf_shrink(&assignment.vacancies);
     assignment.hash = hash64(source->context->seed, buf_slice(body));
-    if (!buf_ok(body) || !vector_push(&source->assignments, &assignment)) {
+    if (!buf_ok(body) || !buf_ok(&assignment.vacancies) ||
+        !vector_push(&source->assignments, &assignment)) {
         answer_unref(assignment.shared);
+        buf_fini(&assignment.vacancies);
         return false;
     }
-    source->context->assignment_bytes += body->len;
+    source->context->assignment_bytes += body->len + assignment.vacancies.len;
     return true;
 }
 
@@ -230,6 +238,10 @@ static int source_read_instances(struct xds_source *source)
     struct xds_instances instances;
     (void)reg_read_as(context->reader, source->who != NULL ? source->who->acl : NULL);
     bool has_memory = xds_instances_read(&instances, context->reader, source->target);
+    context->assignment_bytes -= xds_departures_size(&source->departures);
+    has_memory = has_memory &&
+                 xds_instances_note_departures(&instances, &source->departures, context->n_ticks);
+    context->assignment_bytes += xds_departures_size(&source->departures);
     for (size_t i = 0; instances.is_zone_aware && i < instances.list.len; i++) {
         const uint64_t key = source_zone_key(context, instances.list.items[i].member.zone);
         (void)hash_map_put(&source->zones, key, 0); /* a missing zone is only not preferred */
@@ -469,6 +481,8 @@ void xds_watcher_stop(struct xds_watcher *watcher)
     source_clear(source);
     vector_fini(&source->assignments);
     hash_map_fini(&source->zones);
+    source->context->assignment_bytes -= xds_departures_size(&source->departures);
+    xds_departures_fini(&source->departures);
     if (source->omission.len > 0) {
         atomic_fetch_sub(source_omission_counter(source), 1);
     }

@@ -20,6 +20,7 @@ enum {
 struct xds_assignment {
     struct answer *shared; /* its body is that of the assignment (resources.h) */
     uint64_t hash;         /* of that body */
+    struct buf vacancies;  /* further localities, for clients that retain omitted ones */
     unsigned n_endpoints;
     bool is_hidden;    /* it is empty, because the token can see none of the service's instances */
     bool is_filtered;  /* it is empty, and the token cannot see some of the service's instances */

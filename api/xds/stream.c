@@ -211,6 +211,9 @@ static enum grpc_status xds_stream_read_node(struct xds_stream *stream,
         buf_add_slice(&stream->zone, zone); /* without memory, no zone is preferred */
     }
     stream->subscriptions.zone = buf_slice(&stream->zone);
+    stream->subscriptions.retains_localities =
+        slice_starts(node.user_agent, SLICE_LIT("gRPC C-core")) ||
+        slice_starts(node.user_agent, SLICE_LIT("gRPC Node"));
     xds_client_describe(&stream->client, &node, zone);
     xds_access_offer(&stream->access, node.token);
     return GRPC_OK;

@@ -381,17 +381,21 @@ bool xds_subscriptions_are_outdated(const struct xds_subscriptions *all, enum xd
 
 static void subscription_encode_failure(const struct subscription *subscription,
                                         struct slice reason,
+                                        struct slice vacancies,
                                         struct buf *out)
 {
     struct buf body = BUF_INIT;
     xds_body_add_failure(&body, reason);
+    buf_add_slice(&body, vacancies);
     xds_response_add_assignment(out, subscription->listed.name, body.len);
     buf_add_slice(out, buf_slice(&body));
     out->failed = out->failed || !buf_ok(&body);
     buf_fini(&body);
 }
 
-static void subscription_encode_filtered(const struct subscription *subscription, struct buf *out)
+static void subscription_encode_filtered(const struct subscription *subscription,
+                                         struct slice vacancies,
+                                         struct buf *out)
 {
     const struct slice service = subscription_service(subscription);
     struct buf reason = BUF_INIT;
@@ -399,7 +403,7 @@ static void subscription_encode_filtered(const struct subscription *subscription
                "no healthy instance of the service '%.*s' that the token may read: its node rules "
                "hide instances",
                SLICE_ARGS(service));
-    subscription_encode_failure(subscription, buf_slice(&reason), out);
+    subscription_encode_failure(subscription, buf_slice(&reason), vacancies, out);
     buf_fini(&reason);
 }
 
@@ -411,11 +415,14 @@ static struct answer *subscription_encode_assignment(struct subscription *subscr
     if (subscription_is_denied(subscription)) {
         subscription->all->has_new_denial = true;
         subscription_encode_failure(subscription,
-                                    SLICE_LIT("no healthy instance that the token may read"), out);
+                                    SLICE_LIT("no healthy instance that the token may read"),
+                                    SLICE_LIT(""), out);
         return NULL;
     }
     const struct xds_assignment *assignment = xds_watcher_assignment(&subscription->watcher);
     const struct slice body = buf_slice(&assignment->shared->body);
+    const struct slice vacancies =
+        subscription->all->retains_localities ? buf_slice(&assignment->vacancies) : SLICE_LIT("");
     subscription->sent_hash = subscription_body_hash(subscription, assignment);
     subscription->all->has_new_denial |= assignment->is_hidden;
     if (subscription->listed.state != XDS_TARGET_SERVED) {
@@ -425,10 +432,11 @@ static struct answer *subscription_encode_assignment(struct subscription *subscr
                           memory_order_relaxed);
     atomic_store_explicit(&subscription->listed.state, XDS_TARGET_SERVED, memory_order_relaxed);
     if (subscription_reveals_filter(subscription, assignment)) {
-        subscription_encode_filtered(subscription, out);
+        subscription_encode_filtered(subscription, vacancies, out);
         return NULL;
     }
-    xds_response_add_assignment(out, subscription->listed.name, body.len);
+    xds_response_add_assignment(out, subscription->listed.name, vacancies.len + body.len);
+    buf_add_slice(out, vacancies);
     if (body.len > COPY_MAX) {
         return assignment->shared;
     }

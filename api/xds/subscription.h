@@ -20,6 +20,8 @@ struct xds_subscriptions {
     void (*changed)(struct xds_subscriptions *all);
     /* The client may have instances from an earlier stream, which a denial must not remove. */
     bool is_resumed;
+    /* The client keeps connecting to the address of an omitted locality, so it gets vacancies. */
+    bool retains_localities;
     /* An encoded assignment was empty because of the token. The owner resets this field. */
     bool has_new_denial;
     /* Private. */

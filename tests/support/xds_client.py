@@ -84,6 +84,7 @@ class Assignment:
 
     priorities: list = field(default_factory=list)
     failure: str = ""
+    vacant: set = field(default_factory=set)  # the names of the localities of departed addresses
 
     @property
     def serving(self):
@@ -94,25 +95,35 @@ class Assignment:
         return sorted(port for _, port in self.serving)
 
 
+def is_vacant(entry):
+    target = dig(entry, 2, 1, 1, 1)
+    return dig(target, 2).startswith(b"127.1.") and (dig(target, 3), dig(entry, 3, 1)) == (0, 1)
+
+
 def decode_assignment(resource):
     """Decode a ClusterLoadAssignment, and fail if a real client would reject it."""
     fields = decode(resource)
+    assert len({dig(entry, 1) for entry in fields[2]}) == len(fields[2])
+    assert len({dig(entry, 2) for entry in fields[2]}) == len(fields[2])
+    entries = [entry for entry in fields[2] if not is_vacant(entry)]
+    vacant = {dig(entry, 1, 3).decode() for entry in fields[2] if is_vacant(entry)}
+    # No priority has only vacancies.
+    assert {sum(decode(e)[5]) for e in fields[2]} == {sum(decode(e)[5]) for e in entries}
     if fields[4]:
         assert dig(fields[4][0], 2, 2, 1) == 100
-        return Assignment(failure=dig(fields[4][0], 2, 1).decode())
+        return Assignment(failure=dig(fields[4][0], 2, 1).decode(), vacant=vacant)
     priorities = collections.defaultdict(dict)
-    for entry in fields[2]:
+    for entry in entries:
         target = dig(entry, 2, 1, 1, 1)
         host, port = dig(target, 2).decode(), dig(target, 3)
         socket.inet_pton(socket.AF_INET6 if ":" in host else socket.AF_INET, host)
         assert 0 < port < 65536
         assert dig(entry, 3, 1) > 0
         priorities[sum(decode(entry)[5])][host, port] = dig(entry, 3, 1)
-    assert len({address for tier in priorities.values() for address in tier}) == len(fields[2]) > 0
-    assert len({dig(entry, 1) for entry in fields[2]}) == len(fields[2])
+    assert len({address for tier in priorities.values() for address in tier}) == len(entries) > 0
     assert sorted(priorities) == list(range(len(priorities)))
     assert all(sum(tier.values()) < 2**32 for tier in priorities.values())
-    return Assignment([priorities[number] for number in sorted(priorities)])
+    return Assignment([priorities[number] for number in sorted(priorities)], vacant=vacant)
 
 
 @dataclass

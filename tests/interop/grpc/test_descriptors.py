@@ -133,7 +133,7 @@ def eds_cluster(name):
 def endpoint(address, port, weight, priority=0):
     target = {"socket_address": {"address": address, "port_value": port}}
     return {
-        "locality": {"sub_zone": f"{address}:{port}"},
+        "locality": {"sub_zone": f"{address}:{port}" + (f"/{priority}" if priority else "")},
         "lb_endpoints": [{"endpoint": {"address": target}}],
         "load_balancing_weight": weight,
         "priority": priority,

@@ -51,6 +51,7 @@ class Trace:
             for weights in self.priorities[service]
             if reached & weights.keys()
             for address, weight in weights.items()
+            if not address.endswith(":0")  # a placeholder for a departed instance
         }
 
 
