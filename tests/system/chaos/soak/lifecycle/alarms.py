@@ -14,6 +14,7 @@ from tests.system.chaos.soak.lifecycle.production import documented
 PENDING_S = 20  # replaces the `for` of every alert, which is from 30 s to 30 minutes
 GENERAL_ALERTS = ("RollcallProblem", "RollcallAgentProblem")  # their label names the condition
 LIMIT_S = 150  # some conditions remain for a minute
+LAST_LIMIT_S = 240  # xds_refused remains for 3 minutes after a denied permission
 TOKEN_RULES = " ".join(
     f'{resource}_prefix "" {{ policy = "read" }}' for resource in ("agent", "service", "node")
 )
@@ -122,6 +123,6 @@ class Alarms:
         """Without a fault, no problem remains."""
         for dc in self.site.datacenters:
             try:
-                until("", lambda dc=dc: self.problems(dc) == [], LIMIT_S, interval_s=1)
+                until("", lambda dc=dc: self.problems(dc) == [], LAST_LIMIT_S, interval_s=1)
             except AssertionError:
                 self.site.report(f"rollcall status lists problems: {self.problems(dc)}")
