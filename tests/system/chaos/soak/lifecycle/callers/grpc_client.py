@@ -46,10 +46,11 @@ class Trace:
                 for priority in re.split(r"priority \d+:", found[2])
             ]
         assert any(self.priorities.get(service, [])), f"{self.file.name} does not assign {service}"
+        priorities = [weights for weights in self.priorities[service] if weights]
+        used = [weights for weights in priorities if reached & weights.keys()]
         return {
             address: weight / sum(weights.values())
-            for weights in self.priorities[service]
-            if reached & weights.keys()
+            for weights in used or priorities[:1]  # the reached instances may just have left
             for address, weight in weights.items()
             if not address.endswith(":0")  # a placeholder for a departed instance
         }
