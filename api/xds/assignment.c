@@ -7,9 +7,14 @@
 #include "api/xds/assignment.h"
 
 #include "api/xds/resources.h"
+#include "base/clock.h"
+#include "registry/history/changelog.h"
 #include "registry/ports.h"
 #include "registry/selection/candidate.h"
 #include "registry/zones/zone.h"
+
+/* It limits the time that one source takes from the other sources of its thread. */
+enum { HISTORY_CHANGES_MAX = 2048 };
 
 /* The weights of one priority add up to about this, and clients reject a sum of 2^32. */
 static const double weight_total = 1e8;
@@ -41,18 +46,25 @@ static bool assignment_add_address(struct xds_addresses *out, const struct xds_i
     return instance->ip.len == 0 || vector_push(&out->list, &address);
 }
 
+/* Returns true if @service has the tag and the port of @target, and stores that port. */
+static bool assignment_matches(const struct xds_target *target,
+                               const struct reg_service *service,
+                               int32_t *port)
+{
+    *port = service->port;
+    return (target->tag.len == 0 || reg_list_has(service->tags, target->tag, true)) &&
+           (target->port.len == 0 || reg_ports_find(service, target->port, port));
+}
+
 /* Adds @service if it belongs to the target. Returns false if memory is exhausted. */
 static bool assignment_read_instance(struct xds_instances *out,
                                      struct candidate_reader *reader,
                                      const struct reg_service *service)
 {
-    const struct xds_target *target = &out->target;
     struct candidate candidate;
     const bool is_passing = candidate_read(reader, service, true, &candidate);
-    int32_t port = service->port;
-    if (candidate.node == NULL ||
-        (target->tag.len > 0 && !reg_list_has(service->tags, target->tag, true)) ||
-        (target->port.len > 0 && !reg_ports_find(service, target->port, &port))) {
+    int32_t port;
+    if (candidate.node == NULL || !assignment_matches(&out->target, service, &port)) {
         return true;
     }
     if (is_passing && out->is_zone_aware) {
@@ -60,7 +72,7 @@ static bool assignment_read_instance(struct xds_instances *out,
     }
     const struct xds_instance instance = assignment_instance(&candidate, service, port);
     if (!is_passing) {
-        return assignment_add_address(&out->unhealthy, &instance);
+        return assignment_add_address(&out->former, &instance);
     }
     if (instance.ip.len == 0 && out->n_unusable++ == 0) {
         out->unusable_id = service->id;
@@ -102,10 +114,53 @@ bool xds_instances_read(struct xds_instances *out, struct reg_reader *rd, struct
     return has_memory;
 }
 
+/* Adds the address that @service had in the reader's state. Returns false without memory. */
+static bool assignment_read_former(struct xds_instances *out,
+                                   struct reg_reader *rd,
+                                   const struct reg_service *service)
+{
+    struct candidate_reader reader = {.rd = rd};
+    struct candidate candidate;
+    int32_t port;
+    (void)candidate_read(&reader, service, true, &candidate); /* its health does not matter */
+    if (candidate.node == NULL || !slice_ieq(service->name, out->target.service) ||
+        !assignment_matches(&out->target, service, &port)) {
+        return true;
+    }
+    const struct xds_instance instance = assignment_instance(&candidate, service, port);
+    return assignment_add_address(&out->former, &instance);
+}
+
+bool xds_instances_read_history(struct xds_instances *out, struct reg_reader *rd)
+{
+    struct reg_history history;
+    reg_history(rd, &history);
+    if (history.from_index == 0 || out->target.service.len == 0) {
+        return true;
+    }
+    const int64_t from_ms =
+        (clock_wall_ns() / 1000000) - (XDS_DEPARTURE_RETENTION_S * INT64_C(1000));
+    struct reg_changelog *log = reg_changelog_backward(rd, UINT64_MAX);
+    struct reg_change change;
+    bool has_memory = true;
+    /* A filter of kinds would skip the changes of checks without a limit. */
+    reg_changelog_filter_service(log, out->target.service, false);
+    for (unsigned i = 0; has_memory && i < HISTORY_CHANGES_MAX &&
+                         reg_changelog_next(log, &change) && change.ms >= from_ms;
+         i++) {
+        if (change.kind == REG_KIND_SERVICE && change.existed) {
+            reg_changelog_read_before(log);
+            has_memory = assignment_read_former(out, rd, &change.before.service);
+        }
+    }
+    reg_changelog_end(log);
+    return has_memory;
+}
+
 void xds_instances_fini(struct xds_instances *instances)
 {
     vector_fini(&instances->list);
-    vector_fini(&instances->unhealthy.list);
+    vector_fini(&instances->former.list);
 }
 
 bool xds_instances_note_departures(const struct xds_instances *instances,
@@ -119,7 +174,7 @@ bool xds_instances_note_departures(const struct xds_instances *instances,
             return false;
         }
     }
-    return xds_departures_update(departures, &passing, &instances->unhealthy, now_s);
+    return xds_departures_update(departures, &passing, &instances->former, now_s);
 }
 
 /* ---- encoding ---- */

@@ -24,8 +24,8 @@ struct xds_instance {
 struct xds_instances {
     struct xds_target target;
     VECTOR(struct xds_instance) list;
-    struct xds_addresses unhealthy; /* of the other instances with that tag and port */
-    struct route_split split;       /* without groups unless it applies */
+    struct xds_addresses former; /* of unhealthy instances, and those from the history */
+    struct route_split split;    /* without groups unless it applies */
     bool is_zone_aware;
     bool is_hidden;   /* the service has instances of some health, and the ACL filter hides all */
     bool is_filtered; /* @list is empty, and the ACL filter hides some instance */
@@ -35,6 +35,9 @@ struct xds_instances {
 
 /* Returns false if memory is exhausted. Call xds_instances_fini() in either case. */
 bool xds_instances_read(struct xds_instances *out, struct reg_reader *rd, struct xds_target target);
+/* Adds the addresses that instances had before their recent changes and deregistrations, if the
+ * store has a history. Returns false if memory is exhausted. */
+bool xds_instances_read_history(struct xds_instances *out, struct reg_reader *rd);
 void xds_instances_fini(struct xds_instances *instances);
 
 /* Updates @departures with this reading. Returns false if memory is exhausted. */

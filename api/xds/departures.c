@@ -75,7 +75,7 @@ static bool xds_departures_add(struct xds_departures *departures,
 
 bool xds_departures_update(struct xds_departures *departures,
                            struct xds_addresses *passing,
-                           const struct xds_addresses *unhealthy,
+                           const struct xds_addresses *former,
                            uint64_t now_s)
 {
     struct xds_departures next = {.passing = *passing};
@@ -91,8 +91,8 @@ bool xds_departures_update(struct xds_departures *departures,
             has_memory = xds_departures_add(&next, &earlier->address, earlier->since_s);
         }
     }
-    for (size_t i = 0; has_memory && i < unhealthy->list.len; i++) {
-        has_memory = xds_departures_add(&next, &unhealthy->list.items[i], now_s);
+    for (size_t i = 0; has_memory && i < former->list.len; i++) {
+        has_memory = xds_departures_add(&next, &former->list.items[i], now_s);
     }
     if (!has_memory) {
         xds_departures_fini(&next);

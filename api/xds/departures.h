@@ -39,12 +39,12 @@ struct xds_address xds_address_of(struct ip ip, uint16_t port);
 int xds_address_compare(const struct xds_address *a, const struct xds_address *b);
 
 /* Records the addresses that no longer pass, and forgets those that have returned or expired.
- * @unhealthy addresses fill the remaining room, because a client may have received them from
- * another agent. It empties @passing. Returns false if memory is exhausted, and then keeps the
+ * @former addresses fill the remaining room, because a client may have received them on
+ * an earlier stream. It empties @passing. Returns false if memory is exhausted, and then keeps the
  * previous state. */
 bool xds_departures_update(struct xds_departures *departures,
                            struct xds_addresses *passing,
-                           const struct xds_addresses *unhealthy,
+                           const struct xds_addresses *former,
                            uint64_t now_s);
 /* Returns the number of allocated bytes. */
 size_t xds_departures_size(const struct xds_departures *departures);

@@ -38,6 +38,8 @@ struct xds_source {
     bool has_fetched; /* since the last tick */
     int error;        /* E_CONN, E_DENIED, E_UNSUPPORTED, or another error that may pass */
     struct xds_departures departures;
+    /* The history has the departures that preceded the source. It is read at most once. */
+    enum { HISTORY_UNNEEDED, HISTORY_NEEDED, HISTORY_READ } history;
 
     /* The last reading. */
     uint64_t n_readings;
@@ -238,6 +240,10 @@ static int source_read_instances(struct xds_source *source)
     struct xds_instances instances;
     (void)reg_read_as(context->reader, source->who != NULL ? source->who->acl : NULL);
     bool has_memory = xds_instances_read(&instances, context->reader, source->target);
+    if (has_memory && source->history == HISTORY_NEEDED) {
+        has_memory = xds_instances_read_history(&instances, context->reader);
+        source->history = HISTORY_READ;
+    }
     context->assignment_bytes -= xds_departures_size(&source->departures);
     has_memory = has_memory &&
                  xds_instances_note_departures(&instances, &source->departures, context->n_ticks);
@@ -454,7 +460,10 @@ int xds_watcher_start(struct xds_watcher *watcher,
     watcher->source = source;
     watcher->zone_key = source_zone_key(context, watcher->zone);
     list_push(&source->watchers, &watcher->link);
-    if (source_find_for(source, watcher) == NULL) {
+    if (watcher->may_hold_departed && source->history == HISTORY_UNNEEDED) {
+        source->history = HISTORY_NEEDED;
+    }
+    if (source_find_for(source, watcher) == NULL || source->history == HISTORY_NEEDED) {
         source_mark_changed(source);
     }
     watcher->first_reading = source->n_readings + (list_empty(&source->in_changed) ? 0 : 1);

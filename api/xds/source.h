@@ -28,11 +28,12 @@ struct xds_assignment {
 };
 
 struct xds_watcher {
-    /* The owner sets these three fields. The function reports that the assignment or the error may
+    /* The owner sets these four fields. The function reports that the assignment or the error may
      * have changed. It must not add or remove watchers. */
     void (*changed)(struct xds_watcher *watcher);
-    struct slice zone;    /* of the caller; borrowed */
-    const void *listener; /* grpc_call_listener() */
+    struct slice zone;      /* of the caller; borrowed */
+    const void *listener;   /* grpc_call_listener() */
+    bool may_hold_departed; /* its client may have kept addresses from an earlier stream */
     /* Private. */
     struct xds_source *source; /* NULL: it watches nothing */
     struct list link;

@@ -141,6 +141,7 @@ static int subscription_watch(struct subscription *subscription, struct errmsg *
     subscription->watcher.changed = subscription_on_change;
     subscription->watcher.zone = all->zone;
     subscription->watcher.listener = all->listener;
+    subscription->watcher.may_hold_departed = all->is_resumed && all->retains_localities;
     if (xds_access_allows(all->access->who, target.service, NULL)) {
         rc = xds_watcher_start(&subscription->watcher, all->context, target, all->access->who);
     } else {

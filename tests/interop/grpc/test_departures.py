@@ -1,5 +1,6 @@
 """A client releases the address of a departed instance, and calls it again when it returns."""
 
+import signal
 import subprocess
 from pathlib import Path
 
@@ -79,6 +80,22 @@ def test_instance_is_released_if_it_failed_while_the_client_had_no_stream(
     agent.kill()
     set_maintenance(node, "a")
     agent.start()
+    calls.wait_reaches({"b"})
+    wait_released(ports["a"])
+
+
+@each_client
+def test_instance_is_released_if_it_left_while_the_client_had_no_stream(server, backends, caller):
+    node, ports = server(config=with_xds()), backends("a", "b")
+    register_all(node, ports)
+    calls = caller([node])
+    calls.wait_reaches({"a", "b"})
+    calls.process.send_signal(signal.SIGSTOP)
+    try:
+        node.restart()
+        node.put("/v1/agent/service/deregister/a")
+    finally:
+        calls.process.send_signal(signal.SIGCONT)
     calls.wait_reaches({"b"})
     wait_released(ports["a"])
 

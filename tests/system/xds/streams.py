@@ -3,7 +3,7 @@
 import socket
 
 from tests.support.harness import TIMEOUT_S, until
-from tests.support.xds_client import ROUTES, StreamEndedError, XdsConnection
+from tests.support.xds_client import ASSIGNMENT, ROUTES, StreamEndedError, XdsConnection
 from tests.system.status.problems import problems
 
 READ_NODES = 'node_prefix "" { policy = "read" }\n'
@@ -122,3 +122,11 @@ def acl_agent_config(node, rules=READ_SERVICES, **acl):
     """Return the ACL settings of a client agent whose token has these further rules."""
     token = node.create_token('node_prefix "" { policy = "write" }\n' + rules)
     return {"acl": {"tokens": {"agent": token}, **acl}}
+
+
+def resume(connection, names, **options):
+    """Open the stream of a client that has assignments from an earlier one."""
+    stream = connection.stream(**options)
+    stream.versions[ASSIGNMENT] = "5"
+    stream.request(ASSIGNMENT, names)
+    return stream

@@ -23,6 +23,7 @@ from tests.system.xds.streams import (
     look_up,
     pending,
     register,
+    resume,
     set_rules,
     status_of,
     wait_causes,
@@ -117,14 +118,6 @@ def wait_logged(agent, condition, client, count=1):
         return len(found) >= count and found
 
     return until(f"{count} of {condition} for {client}", lines)
-
-
-def resume(connection, names, **options):
-    """Open the stream of a client that has assignments from an earlier one."""
-    stream = connection.stream(**options)
-    stream.versions[ASSIGNMENT] = "5"
-    stream.request(ASSIGNMENT, names)
-    return stream
 
 
 def test_a_token_that_loses_the_nodes_of_all_instances_removes_no_endpoint(node, agent, connect):

@@ -4,7 +4,15 @@ import pytest
 
 from tests.support import zones
 from tests.support.xds_client import with_xds
-from tests.system.xds.streams import deregister, has_ports, pending, register, register_many
+from tests.system.xds.streams import (
+    READ_ORDERS,
+    deregister,
+    has_ports,
+    pending,
+    register,
+    register_many,
+    resume,
+)
 
 DEPARTURES_MAX = 256
 C_CORE = "gRPC C-core linux"
@@ -80,3 +88,29 @@ def test_the_limit_keeps_the_newest_departures(node, connect):
     vacant = stream.wait("many", lambda each: each.failure).vacant
     assert len(vacant) == DEPARTURES_MAX
     assert localities(9000) < vacant
+
+
+def test_a_resumed_stream_gets_the_departures_that_preceded_its_source(node, connect):
+    for port, tag in ((1, "v1"), (2, "v1"), (3, "v2"), (4, "v1")):
+        register(node, port, "resumed", Tags=[tag])
+    register(node, 5, "resumed", host="removed", Tags=["v1"])
+    deregister(node, 1, "resumed")
+    deregister(node, 3, "resumed")
+    register(node, 4, "resumed", Tags=["v2"])
+    node.put("/v1/catalog/deregister", {"Node": "removed"})
+    connection = connect(node)
+    assert connection.stream(user_agent=C_CORE).wait("resumed").vacant == set()
+    stream = resume(connection, ["resumed", "v1.resumed"], user_agent=C_CORE)
+    assert stream.wait("resumed").vacant == localities(1, 3, 5)
+    assert stream.wait("v1.resumed").vacant == localities(1, 4, 5)
+
+
+def test_the_history_reveals_no_address_of_a_hidden_node(server, connect):
+    node = server(acl=True, config=with_xds())
+    for port, host in ((1, "host"), (2, "host"), (3, "hidden")):
+        register(node, port, host=host)
+    deregister(node, 2)
+    node.put("/v1/catalog/deregister", {"Node": "hidden", "ServiceID": "orders-3"})
+    token = node.create_token(READ_ORDERS + 'node "host" { policy = "read" }')
+    stream = resume(connect(node), ["orders"], user_agent=C_CORE, token=token)
+    assert stream.wait("orders").vacant == localities(2)
