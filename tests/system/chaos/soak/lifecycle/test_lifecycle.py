@@ -66,11 +66,10 @@ def upgrade(schedule, events):
     schedule.pairs.is_finalized = True
 
 
-def whole_rounds(site, duration_s):
-    """Return how often every event runs, even if that exceeds the duration."""
-    if site.upgrades:
-        return 0
-    return ROUNDS_PER_SEED if duration_s >= HOUR_S else 1
+def whole_rounds(site, events, duration_s):
+    """Return the rounds that run even after the duration. Each event is in those of one variant."""
+    own = [event for event in events if not site.upgrades or "setup" not in event.variants]
+    return [own] * (ROUNDS_PER_SEED if duration_s >= HOUR_S else 1) if own else []
 
 
 def run_round(schedule, events, deadline=math.inf):
@@ -96,8 +95,8 @@ def test_lookups_stay_true(world, seed):
                 upgrade(schedule, events)
             world.applications.versions = VERSIONS
             schedule.run([upgrades.FIRST_GRPC_CLIENT] * has_xds)
-            for _ in range(whole_rounds(site, duration_s)):
-                run_round(schedule, events)
+            for required in whole_rounds(site, events, duration_s):
+                run_round(schedule, required)
             while events and time.monotonic() < deadline:
                 run_round(schedule, events, deadline)
             world.alarms.verify()
