@@ -8,8 +8,10 @@
 
 #include "api/xds/resources.h"
 #include "base/clock.h"
+#include "registry/core/age.h"
 #include "registry/history/changelog.h"
 #include "registry/ports.h"
+#include "registry/query/visibility.h"
 #include "registry/selection/candidate.h"
 #include "registry/zones/zone.h"
 
@@ -138,22 +140,26 @@ bool xds_instances_read_history(struct xds_instances *out, struct reg_reader *rd
     if (history.from_index == 0 || out->target.service.len == 0) {
         return true;
     }
-    const int64_t from_ms =
-        (clock_wall_ns() / 1000000) - (XDS_DEPARTURE_RETENTION_S * INT64_C(1000));
+    /* With an ACL filter or a filter of kinds, the iterator would skip changes without a limit. */
+    const struct acl *acl = reg_read_as(rd, NULL);
+    const uint64_t start =
+        reg_index_before(rd, XDS_DEPARTURE_RETENTION_S * INT64_C(1000), clock_wall_ns());
     struct reg_changelog *log = reg_changelog_backward(rd, UINT64_MAX);
     struct reg_change change;
     bool has_memory = true;
-    /* A filter of kinds would skip the changes of checks without a limit. */
+    reg_changelog_filter_after(log, start);
     reg_changelog_filter_service(log, out->target.service, false);
-    for (unsigned i = 0; has_memory && i < HISTORY_CHANGES_MAX &&
-                         reg_changelog_next(log, &change) && change.ms >= from_ms;
+    for (int i = 0; has_memory && i < HISTORY_CHANGES_MAX && reg_changelog_next(log, &change);
          i++) {
-        if (change.kind == REG_KIND_SERVICE && change.existed) {
+        const struct reg_service *before = &change.before.service;
+        if (change.kind == REG_KIND_SERVICE && change.existed &&
+            reg_instance_is_visible(acl, before->name, before->node)) {
             reg_changelog_read_before(log);
-            has_memory = assignment_read_former(out, rd, &change.before.service);
+            has_memory = assignment_read_former(out, rd, before);
         }
     }
     reg_changelog_end(log);
+    (void)reg_read_as(rd, acl);
     return has_memory;
 }
 

@@ -110,6 +110,11 @@ struct reg_changelog *reg_changelog_of(struct reg_reader *rd,
     return log;
 }
 
+void reg_changelog_filter_after(struct reg_changelog *log, uint64_t index)
+{
+    log->first = MAX(log->first, MIN(index, log->last) + 1);
+}
+
 void reg_changelog_filter_kinds(struct reg_changelog *log, unsigned kinds)
 {
     log->kinds = kinds;

@@ -49,6 +49,8 @@ void reg_changelog_end(struct reg_changelog *log);
 /* Set filters before the first reg_changelog_next(). A change must pass all of them, and only one
  * of the node, prefix and row filters can be set. Slices are borrowed until reg_changelog_end(). */
 
+/* Omit the changes up to and including @index. A backward iterator then ends there. */
+void reg_changelog_filter_after(struct reg_changelog *log, uint64_t index);
 /* Select kinds: 1 << enum reg_kind for each. REG_CHANGELOG_NOTED adds all changes with a note. */
 enum { REG_CHANGELOG_NOTED = 1 << 8 };
 void reg_changelog_filter_kinds(struct reg_changelog *log, unsigned kinds);

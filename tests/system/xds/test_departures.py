@@ -15,6 +15,7 @@ from tests.system.xds.streams import (
 )
 
 DEPARTURES_MAX = 256
+HISTORY_CHANGES_MAX = 2048
 C_CORE = "gRPC C-core linux"
 
 
@@ -114,3 +115,17 @@ def test_the_history_reveals_no_address_of_a_hidden_node(server, connect):
     token = node.create_token(READ_ORDERS + 'node "host" { policy = "read" }')
     stream = resume(connect(node), ["orders"], user_agent=C_CORE, token=token)
     assert stream.wait("orders").vacant == localities(2)
+
+
+def test_hidden_changes_count_for_the_limit_of_the_history(server, connect):
+    node = server(acl=True, config=with_xds())
+    register_many(node, 2)
+    deregister(node, 2)
+    register(node, 3, host="hidden")
+    token = node.create_token(READ_ORDERS + 'node "host" { policy = "read" }')
+    for port in range(1, HISTORY_CHANGES_MAX // 128 + 1):
+        instances = [{"Service": "orders", "ID": str(n), "Port": port} for n in range(128)]
+        writes = [{"Verb": "set", "Node": "hidden", "Service": each} for each in instances]
+        node.put("/v1/txn", [{"Service": write} for write in writes])
+    stream = resume(connect(node), ["orders"], user_agent=C_CORE, token=token)
+    assert stream.wait("orders").vacant == set()
