@@ -40,6 +40,7 @@ struct envoy_poll {
     struct slice version;         /* that Envoy has; empty if it is starting */
     uint64_t running;             /* the index in that version, or 0 */
     uint64_t running_routes;      /* the lowest index that its routes can have; 0 if unknown */
+    bool has_report;              /* that index comes from a report, not from @version */
     const bool *lost_places;      /* see route_access.h; may be NULL */
     struct hash_map restrictions; /* of the current routes (envoy_names.h) */
     const char *marker;           /* see envoy_names.h; may be NULL */

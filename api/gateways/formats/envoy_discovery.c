@@ -145,16 +145,17 @@ static uint64_t discovery_running_index(const struct api_req *r)
     return has_dash ? slice_to_u64_or(slice_digits(version), UINT64_MAX, 0) : 0;
 }
 
-/* Returns the lowest index that the routes of an Envoy that polls for clusters can have, or 0 if it
- * is unknown. A starting Envoy has not reported its routes yet, but loads them after its clusters.
- */
-static uint64_t discovery_running_routes(struct api_req *r)
+/* Finds the lowest index that the routes of an Envoy that polls for clusters can have. A starting
+ * Envoy has not reported its routes yet, but loads them after its clusters. */
+static void discovery_find_running_routes(struct envoy_poll *poll)
 {
+    struct api_req *r = poll->r;
     const struct slice version = api_value(r, "version");
     const uint64_t reported = gateway_poll_routes_index(r, api_value(r, NODE_PARAM));
     const bool is_confirmed = version.len > 0 && memmem(version.p, version.len, ENVOY_CONFIRMED,
                                                         strlen(ENVOY_CONFIRMED)) != NULL;
-    return reported == 0 && is_confirmed ? discovery_running_index(r) : reported;
+    poll->has_report = reported != 0;
+    poll->running_routes = reported == 0 && is_confirmed ? poll->running : reported;
 }
 
 /* Returns the member `user` of a resource type's format, after it has named the clusters. */
@@ -370,8 +371,9 @@ static struct slice discovery_version_of(struct api_req *r, const struct resourc
         buf_printf(b, "-%016llx", (unsigned long long)hash64(0, zone));
     }
     if (type->format.render == discovery_render_clusters) {
-        const struct envoy_poll poll = {r, api_value(r, "version"), discovery_running_index(r),
-                                        .running_routes = discovery_running_routes(r)};
+        struct envoy_poll poll = {r, api_value(r, "version"),
+                                  .running = discovery_running_index(r)};
+        discovery_find_running_routes(&poll);
         envoy_add_cluster_version(&poll, b);
     } else if (type->format.render == discovery_render_listener) {
         (void)envoy_route_delay(r, api_value(r, "version"), b);
@@ -436,7 +438,7 @@ static void discovery_render(struct api_req *r, struct buf *out)
     format.checks_scopes = discovery_lacks_scopes_filter(r, type) ? format_checks_no_scopes : NULL;
     struct envoy_poll poll = {r, current, running, .lost_places = access.lost_places};
     if (format.render == discovery_render_clusters) {
-        poll.running_routes = discovery_running_routes(r);
+        discovery_find_running_routes(&poll);
     }
     envoy_hash_restrictions(r, route_table(r), &poll.restrictions);
     if (type->format.render == discovery_render_clusters ||

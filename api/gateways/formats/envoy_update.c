@@ -592,7 +592,8 @@ void envoy_render_cluster_update(const struct envoy_poll *poll,
         cluster_list_add_replaced(&list, since, poll->running_routes);
         cluster_list_add_restored(&list);
     }
-    if (knows_running_routes(poll)) {
+    /* Only a report closes a gap, because Envoy keeps its version while it gets a placeholder. */
+    if (knows_running_routes(poll) && (poll->has_report || !list.has_gap)) {
         cluster_list_add_plain(&list);
     }
     if (poll->marker != NULL) {

@@ -318,6 +318,24 @@ def test_own_routes_keep_their_cluster_during_a_restore(server):
         assert "web@rollcall" in envoy.clusters
 
 
+def test_envoy_without_reports_accepts_clusters_after_a_restore(server):
+    node = server()
+    start(node, "admin", BLUE)
+    shop = {"Service": "shop", "Port": 80, "Meta": {"routes": "/shop/* timeout=9s"}}
+    node.put("/v1/catalog/register", {"Node": "other", "Address": "10.0.0.1", "Service": shop})
+    archive = node.request("GET", "/v1/snapshot").body
+    node.put("/v1/catalog/deregister", {"Node": "other"})
+    envoy = Envoy(node, name="")
+    node.put("/v1/snapshot", archive)
+    until("the routes", lambda: "/shop/" in node.request("GET", "/v1/routes").text)
+    start(node, "admin", GREEN)
+    stop(node, BLUE)
+    envoy.settle()
+    assert envoy.fetch("clusters", "clusters") is None
+    assert BLUE not in envoy.clusters.get("web@rollcall", [])
+    assert envoy.send("/admin/x") == ([GREEN], AUTH)
+
+
 def test_clusters_keep_their_plain_names_for_a_time_after_an_upgrade(server):
     node = server()
     start(node, "admin", BLUE)
