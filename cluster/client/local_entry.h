@@ -74,6 +74,7 @@ struct local_entry {
     bool seen_removed;          /* an update on this connection has removed the remote record */
     bool removed_offline;       /* the local record was gone when the connection began */
     bool rejected;              /* lookups show the remote record in place of the local one */
+    bool hidden;                /* `rejected` is set only because of a catalog deregistration */
     bool in_call;               /* a command for this entry is in flight */
     bool unsynced;              /* the gauge counts it */
     bool logged;                /* a rejection has been logged */

@@ -256,7 +256,8 @@ static bool exchange_includes_check(const struct local_node *node,
                                     const struct local_entry *service,
                                     const struct local_entry *check)
 {
-    return local_diff_entry(check, &node->view) != LOCAL_FORGET ||
+    const enum local_action action = local_diff_entry(check, &node->view);
+    return (action != LOCAL_FORGET && action != LOCAL_AWAIT_RECEIPT) ||
            (service->remote.len == 0 &&
             !local_diff_is_marked(check, &node->view, REG_MARK_DEREGISTERED));
 }

@@ -80,10 +80,11 @@ struct local_tokens {
     bool has_first_denial; /* the round has a denial that the next one must confirm */
 };
 
-/* The progress of local_receipt.c. Each field is the index of an update, or 0. */
+/* The progress of local_receipt.c. Each index is that of an update, or 0. */
 struct local_receipt {
     uint64_t due_index;  /* its receipt has not been sent */
     uint64_t sent_index; /* its receipt is in flight */
+    bool is_abandoned;   /* the connection has ended since the last step */
 };
 
 struct local_node {
@@ -179,6 +180,8 @@ void local_records_restore_period(struct local_node *node, const struct local_en
 void local_records_set_rejected(struct local_node *node, struct local_entry *entry, bool rejected);
 /* Omits @entry from lookups, while its deregistration may still prove not to be final. */
 void local_records_hide(struct local_node *node, struct local_entry *entry);
+/* Returns all such entries to the lookups, and commits. */
+void local_records_show_hidden(struct local_node *node);
 /* Returns true if the cache has a record for @key that was registered through the catalog. */
 bool local_records_is_foreign(struct local_node *node, struct local_key key);
 /* Makes the cache's local records equal to the entries, and commits. */

@@ -37,6 +37,10 @@ uint64_t local_receipt_step(struct local_node *node)
 {
     struct local_receipt *receipt = &node->receipt;
     struct server_link *link = node->options.link;
+    if (receipt->is_abandoned) {
+        receipt->is_abandoned = false;
+        local_records_show_hidden(node); /* no comparison does that without a connection */
+    }
     if (receipt->due_index == 0 || receipt->sent_index != 0) {
         return UINT64_MAX;
     }
@@ -56,6 +60,7 @@ uint64_t local_receipt_step(struct local_node *node)
 void local_receipt_abandon(struct local_node *node)
 {
     node->receipt.due_index = 0;
+    node->receipt.is_abandoned = node->receipt.is_abandoned || node->connected;
     node->view.unverified_index = 0;
     node->view.reachable_index = node->view.index;
 }

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "cluster/client/local_state.h"
+#include "registry/cache/rejected.h"
 #include "registry/catalog/agent_marks.h"
 #include "registry/machine/commands.h"
 #include "tests/unit/cluster/local_host.h"
@@ -337,6 +338,59 @@ static void the_catalog_api_is_final_only_after_a_prompt_receipt(void **state)
     }
 }
 
+static bool is_in_lookups(const char *id)
+{
+    struct reg_service service;
+    reg_read_begin(host.cache.rd);
+    const bool is_listed =
+        reg_service_find(host.cache.rd, slice_str(host.name), slice_str(id), &service) &&
+        cache_lookup_instance(host.cache.rd, &service);
+    reg_read_end(host.cache.rd);
+    return is_listed;
+}
+
+static void lookups_get_an_instance_again_if_its_receipt_is_lost(void **state)
+{
+    (void)state;
+    register_service("a", 1);
+    catalog_deregister(&host, "a", false);
+    host_update(&host);
+    assert_false(is_in_lookups("a"));
+    host_disconnect(&host);
+    host_step(&host);
+    assert_true(is_in_lookups("a"));
+}
+
+static void a_registration_does_not_return_a_check_that_awaits_its_receipt(void **state)
+{
+    (void)state;
+    struct buf command = BUF_INIT;
+    register_service("a", 1);
+    const struct reg_txn_op op = {.kind = REG_TXN_CHECK,
+                                  .verb = REG_TXN_DELETE,
+                                  .check = {.node = slice_str(host.name),
+                                            .check_id = SLICE_LIT("a"),
+                                            .origin = REG_ORIGIN_CATALOG}};
+    reg_command_txn(&command, &(struct reg_txn){.ops = &op, .n = 1});
+    assert_true(catalog_apply(&catalog, &command).ok);
+    host_update(&host);
+    assert_true(host.receipt_done != NULL);
+    const struct reg_register without_checks = {.flags = REG_REG_SERVICE,
+                                                .node.name = slice_str(host.name),
+                                                .service = {.id = SLICE_LIT("a"),
+                                                            .name = SLICE_LIT("web"),
+                                                            .port = 2,
+                                                            .weight_passing = 1,
+                                                            .origin = REG_ORIGIN_AGENT}};
+    reg_command_register(&proposal.cmd, &without_checks);
+    propose("");
+    host_flush(&host);
+    host_execute(&host);
+    assert_int_equal(host_port(&host, &catalog.store, "a"), 2);
+    assert_int_equal(finish(), 0);
+    assert_int_equal(host_status(&host, &catalog.store, "a"), REG_STATUS_OTHER);
+}
+
 static void a_full_disk_separates_a_deregistration_from_a_registration(void **state)
 {
     (void)state;
@@ -465,6 +519,8 @@ int main(void)
         TEST(without_marks_only_an_observed_removal_deletes),
         TEST(the_catalog_api_is_not_final_for_a_failed_node_that_is_still_connected),
         TEST(the_catalog_api_is_final_only_after_a_prompt_receipt),
+        TEST(lookups_get_an_instance_again_if_its_receipt_is_lost),
+        TEST(a_registration_does_not_return_a_check_that_awaits_its_receipt),
         TEST(a_full_disk_separates_a_deregistration_from_a_registration),
         TEST(a_deregistered_definition_is_kept_for_a_day),
         TEST(an_outage_does_not_shorten_the_undo_period),
