@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/duration.h"
+#include "base/escape.h"
 #include "cli/columns.h"
 #include "cli/show.h"
 #include "cli/split/split_gateways.h"
@@ -77,6 +78,23 @@ static int preview_wait(struct cli_call *call)
     return cli_format_is_json(v->format) ? 0 : cli_println("All gateways have applied it.");
 }
 
+/* Prints the errors of the routes of a service's previews. A failed request causes no warning. */
+static void preview_warn_of_errors(struct cli_call *call, const char *service)
+{
+    struct cli_request *q = cli_get(call, "/v1/routes/errors");
+    q->is_auxiliary = true;
+    const size_t count = cli_try(q) ? json_array_size(q->json) : 0;
+    for (size_t i = 0; i < count; i++) {
+        const json_t *error = json_array_get(q->json, i);
+        if (slice_ieq(slice_str(object_str(error, "Service")), slice_str(service)) &&
+            slice_starts(slice_str(object_str(error, "Where")), SLICE_LIT("route preview:"))) {
+            struct buf *text = cli_buf(call);
+            escape_add(text, slice_str(object_str(error, "Error")), ESCAPE_FIELD);
+            (void)cli_error("Warning: %s.", cli_string(text));
+        }
+    }
+}
+
 static int preview_show(struct cli_call *call)
 {
     const struct preview_values *v = call->values;
@@ -90,6 +108,9 @@ static int preview_show(struct cli_call *call)
             (void)cli_error("Warning: the preview at %s has no routes yet.",
                             object_str(preview, "Host"));
         }
+    }
+    if (call->n_args > 0 && json_array_size(previews) > 0) {
+        preview_warn_of_errors(call, call->args[0]);
     }
     return preview_wait(call);
 }

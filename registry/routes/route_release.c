@@ -262,6 +262,61 @@ static void release_copy_routes(struct route_list *out,
     hash_map_fini(&priorities);
 }
 
+/* Returns true if @a admits a client that @b rejects. */
+static bool release_is_less_protected(const struct reg_route *a, const struct reg_route *b)
+{
+    struct slice scope;
+    for (struct rd it = reg_list_iter(b->scopes); reg_list_next(&it, &scope);) {
+        if (!reg_list_has(a->scopes, scope, false)) {
+            return true;
+        }
+    }
+    return b->auth == ROUTE_AUTH_REQUIRED && a->auth != ROUTE_AUTH_REQUIRED;
+}
+
+/* Returns true if the routes in @own serve requests of @borrowed with less protection. */
+static bool release_lacks_protection(const struct route_list *own, const struct reg_route *borrowed)
+{
+    bool is_exposed = false;
+    for (size_t i = 0; i < own->routes.len; i++) {
+        const struct reg_route *route = &own->routes.items[i];
+        if (route->disabled || !routes_overlap(route, borrowed)) {
+            continue;
+        }
+        if (release_is_less_protected(route, borrowed)) {
+            is_exposed = true;
+        } else if (route_covers(route, borrowed)) {
+            return false;
+        }
+    }
+    return is_exposed;
+}
+
+/* Reports the first path that only a route of production protects at a preview. A test of that
+ * path passes, although it will be open after the release. The borrowed routes follow @own. */
+static void release_check_borrowed(struct release *release,
+                                   const struct route_list *own,
+                                   const struct route_list *copies)
+{
+    int64_t steps_left = GUARD_STEPS_MAX / PREVIEWS_MAX; /* apart from those of the guards */
+    for (size_t i = own->routes.len; i < copies->routes.len && steps_left > 0; i++) {
+        const struct reg_route *route = &copies->routes.items[i];
+        if (route->auth != ROUTE_AUTH_REQUIRED) {
+            continue;
+        }
+        steps_left -= (int64_t)own->routes.len;
+        if (release_lacks_protection(own, route)) {
+            char text[ROUTE_PATH_MAX + 200];
+            (void)snprintf(text, sizeof text,
+                           "another version of the service protects %.*s%s; the previewed version "
+                           "lacks that protection, which ends when it gets all requests",
+                           SLICE_ARGS(route->path), route->match == ROUTE_PREFIX ? "*" : "");
+            merge_add_remark(release->merge, route->id, route->source, text);
+            return;
+        }
+    }
+}
+
 /* Appends the routes of @preview to @derived. Returns false if they exceed a limit. */
 static bool release_add_preview(struct release *release,
                                 const struct route_preview *preview,
@@ -278,6 +333,7 @@ static bool release_add_preview(struct release *release,
     must_have(&storage);
 
     release_copy_routes(&copies, preview, own, production, host);
+    release_check_borrowed(release, own, &copies);
     const bool fits = release_add_guards(release, &copies, true) &&
                       derived->routes.len + copies.routes.len <= PREVIEW_ROUTES_MAX;
     for (size_t i = 0; fits && i < copies.routes.len; i++) {
@@ -328,18 +384,6 @@ static bool release_is_manual_preview(const struct merge *m, const struct reg_ro
     }
     return has_tag && reg_list_count(route->hosts) > 0 && route->match == ROUTE_PREFIX &&
            !route->disabled;
-}
-
-/* Returns true if @a admits a client that @b rejects. */
-static bool release_is_less_protected(const struct reg_route *a, const struct reg_route *b)
-{
-    struct slice scope;
-    for (struct rd it = reg_list_iter(b->scopes); reg_list_next(&it, &scope);) {
-        if (!reg_list_has(a->scopes, scope, false)) {
-            return true;
-        }
-    }
-    return b->auth == ROUTE_AUTH_REQUIRED && a->auth != ROUTE_AUTH_REQUIRED;
 }
 
 static bool release_has_counterpart(const struct route_list *list,

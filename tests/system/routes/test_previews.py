@@ -36,6 +36,20 @@ def test_preview_has_every_path_and_its_protection(server):
     assert "nothing was deleted" in preview(node, "-delete", "shop", HOST)
 
 
+def test_preview_warns_of_protection_that_only_production_has(server):
+    node = server()
+    start(node, "blue", "/* auth=none", "/admin/* auth=required")
+    split(node, blue=100, green=0)
+    start(node, "green", "/* auth=none")
+    warning = "protects /admin/*; the previewed version lacks that protection"
+    assert warning in preview(node, "shop", "green", HOST)
+    assert warning in errors(node) and served(node, "/admin/x", HOST) == "login green"
+    start(node, "green", "/* auth=none", "/admin/* auth=required")
+    assert "previewed" not in errors(node)
+    start(node, "green", "/* auth=required")
+    assert "Warning" not in preview(node, "shop")
+
+
 def test_preview_of_imported_routes_and_of_a_tag_without_routes(server):
     node = server(config={"route_imports": True})
     start(node, "blue", Tags=["urlprefix-shop.test/", "urlprefix-/old"])
