@@ -157,20 +157,28 @@ struct gateway_due gateway_due_of(struct reg_reader *rd, int64_t now_ns)
 
 /* Other programs report an index without an effect on them only with their periodic report. A
  * recent report of Envoy shows no progress, because it can be about the other type of resource. */
-static bool is_outdated(const struct gateway_record *p, struct gateway_due due)
+static bool is_outdated(const struct gateway_record *p, uint64_t index, struct gateway_due due)
 {
     const uint64_t due_index = MAX(due.routes, p->lists_instances ? due.instances : 0);
     const int64_t allowed_s = GATEWAY_OUTDATED_S + (p->reports_each_index ? 0 : GATEWAY_PERIOD_S);
-    return gateway_record_index(p) < due_index && (p->is_polled || p->age_ms > allowed_s * s_ms);
+    return index < due_index && (p->is_polled || p->age_ms > allowed_s * s_ms);
 }
 
 enum gateway_state gateway_record_state(const struct gateway_record *p, struct gateway_due due)
 {
-    return p->age_ms > GATEWAY_SILENT_S * s_ms ? GATEWAY_SILENT
-           : p->raw[REPORT_REFUSED].len > 0    ? GATEWAY_REFUSED
-           : p->raw[REPORT_WAITING].len > 0    ? GATEWAY_WAITING
-           : is_outdated(p, due)               ? GATEWAY_OUTDATED
-                                               : GATEWAY_CURRENT;
+    if (p->age_ms > GATEWAY_SILENT_S * s_ms) {
+        return GATEWAY_SILENT;
+    }
+    if (p->raw[REPORT_REFUSED].len > 0) {
+        return GATEWAY_REFUSED;
+    }
+    if (p->raw[REPORT_WAITING].len == 0) {
+        return is_outdated(p, gateway_record_index(p), due) ? GATEWAY_OUTDATED : GATEWAY_CURRENT;
+    }
+    /* A hold keeps the index. The member Applied shows whether the gateway gets other changes. */
+    const struct slice applied = gateway_record_member(p->raw[REPORT_APPLIED], REPORT_INDEX);
+    const uint64_t index = slice_to_u64_or(applied, UINT64_MAX, UINT64_MAX);
+    return is_outdated(p, index, due) ? GATEWAY_OUTDATED : GATEWAY_WAITING;
 }
 
 void gateway_record_explain(struct buf *out,

@@ -110,6 +110,27 @@ def test_a_stopped_gateway_that_lists_instances_misses_their_changes(watch):
 
 
 @pytest.mark.ci
+def test_a_hold_does_not_hide_a_stopped_gateway(watch):
+    node, start = watch
+    publish(node, "/kept")
+    publish(node, "/old", service="held")
+    names = ("stopped", "running")
+    stopped, _ = (start(name, "-share=30%", target="nginx", service=None) for name in names)
+    for name in names:
+        wait_state(node, name, "current")
+    publish(node, "/new", service="held")
+    for name in names:
+        wait_state(node, name, "waiting")
+    stopped.process.kill()
+    node.put("/v1/agent/service/maintenance/kept?enable=true")
+    time.sleep(GRACE_S)  # the states may differ only after this time
+    until("the states", lambda: states(node) == {"stopped": "outdated", "running": "waiting"})
+    wait_problem(node, "gateway_outdated", Subject="stopped")
+    start("stopped", "-share=30%", target="nginx", service=None)
+    wait_state(node, "stopped", "waiting")
+
+
+@pytest.mark.ci
 def test_older_release_accepts_the_reports(server, binary, older_binary, tmp_path):
     node = server(binary=older_binary)
     publish(node, "/kept")
