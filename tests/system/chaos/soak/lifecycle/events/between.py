@@ -3,6 +3,7 @@
 from tests.system.chaos.soak.lifecycle import steps
 from tests.system.chaos.soak.lifecycle.schedule import PARTS, event
 from tests.system.chaos.soak.lifecycle.steps import AGENT_FAILOVER_S, FAILOVER_S, PROBE_S, WRITE_S
+from tests.system.chaos.soak.lifecycle.truth import Wrong
 from tests.system.chaos.soak.services import spawn
 
 KIND = "Something stands between"
@@ -26,10 +27,19 @@ def frozen_server_behind_balancer(run):
 
     No event that reverses its own writes may overlap, because the server can apply them late.
     """
+
+    def is_late_for_grpc(mismatch):
+        """gRPC checks its xDS connection only every 5 minutes (docs/guides/grpc.md)."""
+        return mismatch.view.protocol == "gRPC" and mismatch.wrong is Wrong.LATE
+
     node = run.choose(run.site.primary.servers)
     run.site.wait_safe_to_restart(node)
     run.excuse(AGENT_FAILOVER_S, steps.delayed_in(run.site.primary))
-    with steps.unreachable(run, node), steps.frozen(node.process):
+    with (
+        run.excusing(steps.RECONNECT_S, is_late_for_grpc),
+        steps.unreachable(run, node),
+        steps.frozen(node.process),
+    ):
         run.observe_for(HELLO_TTL_S + FAILOVER_S)
         steps.replace(run, run.applications.hello)
         steps.replace(run, run.world.kubernetes.pods)
