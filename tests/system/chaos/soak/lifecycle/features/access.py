@@ -3,7 +3,9 @@
 import contextlib
 import json
 
+from tests.support.harness import until
 from tests.system.chaos.soak.lifecycle import steps
+from tests.system.chaos.soak.lifecycle.applications import REMOVAL_S
 from tests.system.chaos.soak.lifecycle.gateway import NAME
 from tests.system.chaos.soak.lifecycle.pairs import feature
 from tests.system.chaos.soak.lifecycle.steps import REPLICATION_S, WRITE_S
@@ -69,6 +71,13 @@ def zones(run, service):
             if instance.tag == tag or not is_split
         ]
 
+    def has_only_running_instances():
+        """A dead instance cannot opt in, and prevents the preference until it is removed."""
+        listed = succeed(run.site.primary.servers, "GET", f"/v1/catalog/service/{service}").json()
+        running = {instance.id for instance in run.instances(service)}
+        return {entry["ServiceID"] for entry in listed} <= running
+
+    until("the removal of dead instances", has_only_running_instances, 3 * REMOVAL_S, interval_s=1)
     omission = Preference({("dc1", service)}, selects, preferred)
     path.write_text(json.dumps({"node_meta": {"zone": "north"}}))
     succeed([caller.node], "PUT", "/v1/agent/reload")
