@@ -497,7 +497,7 @@ def test_client_agent_loses_its_servers(metrics, server, client_agent):
     metrics.check_alerts()
 
 
-@fires("ClientUnsynced")
+@fires("ClientUnsynced", "AgentProblem")
 def test_servers_reject_a_service_of_a_client_agent(metrics, server, client_agent):
     node = server(acl=True)
     agent = client_agent(node, acl=True)
@@ -505,6 +505,7 @@ def test_servers_reject_a_service_of_a_client_agent(metrics, server, client_agen
     agent.config["service"] = {"name": "without-token"}
     agent.restart()
     until("a rejected service", lambda: metrics.total(agent, "client_unsynced") > 0)
+    until("the agent's report", lambda: metrics.total(node, "rollcall_agents_condition"))
     until("a connected agent", lambda: metrics.total(agent, "disconnected_seconds") == 0)
     metrics.first = None
     metrics.record_faulty(node, agent)
