@@ -14,10 +14,11 @@ from tests.interop.dns.programs import Unbound
 from tests.support.harness import until
 from tests.support.network import CLIENT
 from tests.support.programs import require
-from tests.system.chaos.soak.lifecycle.callers.common import TIMEOUT_S, unique_name
+from tests.system.chaos.soak.lifecycle.callers.common import unique_name
 from tests.system.chaos.soak.services import spawn
 
 DNS_PORT = 8600
+TIMEOUT_S = 5  # as in glibc. Unbound can try a silent server several times for one query.
 # Names outside the domain are refused, so that no query goes to the root servers.
 ONLY_CONSUL = '    local-zone: "." refuse\n    local-zone: "consul." transparent\n'
 
