@@ -290,8 +290,7 @@ static void assignment_vacate(const struct xds_address *address,
                               struct buf *out)
 {
     for (unsigned priority = 0; priority < n_priorities; priority++) {
-        xds_body_add_vacancy(out, address->ip, address->port, priority,
-                             (unsigned)index * n_priorities + priority);
+        xds_body_add_vacancy(out, address, priority, (unsigned)index * n_priorities + priority);
     }
 }
 

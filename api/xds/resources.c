@@ -250,15 +250,17 @@ void xds_body_add_endpoint(struct buf *out,
 }
 
 void xds_body_add_vacancy(struct buf *out,
-                          struct ip ip,
-                          uint16_t port,
+                          const struct xds_address *address,
                           unsigned priority,
                           unsigned number)
 {
+    assert(number < XDS_VACANCIES_MAX);
     /* Clients reject a repeated address, and a failure has 127.0.0.1. */
-    const struct ip loopback = {{127, 1, (uint8_t)(number >> 8), (uint8_t)number}, IPV4_LEN};
+    const uint32_t host = (uint32_t)address->hash * XDS_VACANCIES_MAX + number;
+    const struct ip loopback = {
+        {127, (uint8_t)(host >> 16 | 128), (uint8_t)(host >> 8), (uint8_t)host}, IPV4_LEN};
     const size_t endpoints = protobuf_begin(out, ASSIGNMENT_ENDPOINTS);
-    resources_add_locality(out, ip, port, priority);
+    resources_add_locality(out, address->ip, address->port, priority);
     resources_add_endpoint(out, loopback, 0, 1, priority);
     protobuf_end(out, endpoints);
 }

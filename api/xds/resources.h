@@ -5,8 +5,12 @@
 #ifndef API_XDS_RESOURCES_H_
 #define API_XDS_RESOURCES_H_
 
+#include "api/xds/departures.h"
 #include "base/buf.h"
 #include "base/net/ip.h"
+
+/* Departed and unselected addresses, each in two priorities. */
+enum { XDS_VACANCIES_MAX = 4 * XDS_DEPARTURES_MAX };
 
 enum xds_type { XDS_LISTENER, XDS_ROUTES, XDS_CLUSTER, XDS_ASSIGNMENT, XDS_TYPES };
 
@@ -29,10 +33,9 @@ void xds_body_add_endpoint(struct buf *out,
                            uint32_t weight,
                            unsigned priority);
 /* Adds the locality of such an endpoint with a placeholder instead, which accepts no connection.
- * @number is below 32,768, and differs for each placeholder of an assignment. */
+ * @number is below XDS_VACANCIES_MAX, and differs for each placeholder of an assignment. */
 void xds_body_add_vacancy(struct buf *out,
-                          struct ip ip,
-                          uint16_t port,
+                          const struct xds_address *address,
                           unsigned priority,
                           unsigned number);
 /* Writes a whole body that makes every call fail at once. Most clients show @reason. */

@@ -85,6 +85,7 @@ class Assignment:
     priorities: list = field(default_factory=list)
     failure: str = ""
     vacant: set = field(default_factory=set)  # the names of the localities of departed addresses
+    placeholders: set = field(default_factory=set, compare=False)  # the addresses of the vacancies
 
     @property
     def serving(self):
@@ -97,7 +98,8 @@ class Assignment:
 
 def is_vacant(entry):
     target = dig(entry, 2, 1, 1, 1)
-    return dig(target, 2).startswith(b"127.1.") and (dig(target, 3), dig(entry, 3, 1)) == (0, 1)
+    is_loopback = dig(target, 2).startswith(b"127.") and dig(target, 2) != b"127.0.0.1"
+    return is_loopback and (dig(target, 3), dig(entry, 3, 1)) == (0, 1)
 
 
 def decode_assignment(resource):
@@ -107,11 +109,13 @@ def decode_assignment(resource):
     assert len({dig(entry, 2) for entry in fields[2]}) == len(fields[2])
     entries = [entry for entry in fields[2] if not is_vacant(entry)]
     vacant = {dig(entry, 1, 3).decode() for entry in fields[2] if is_vacant(entry)}
+    placeholders = {dig(entry, 2, 1, 1, 1, 2) for entry in fields[2] if is_vacant(entry)}
     # No priority has only vacancies.
     assert {sum(decode(e)[5]) for e in fields[2]} == {sum(decode(e)[5]) for e in entries}
     if fields[4]:
         assert dig(fields[4][0], 2, 2, 1) == 100
-        return Assignment(failure=dig(fields[4][0], 2, 1).decode(), vacant=vacant)
+        failure = dig(fields[4][0], 2, 1).decode()
+        return Assignment(failure=failure, vacant=vacant, placeholders=placeholders)
     priorities = collections.defaultdict(dict)
     for entry in entries:
         target = dig(entry, 2, 1, 1, 1)
@@ -123,7 +127,8 @@ def decode_assignment(resource):
     assert len({address for tier in priorities.values() for address in tier}) == len(entries) > 0
     assert sorted(priorities) == list(range(len(priorities)))
     assert all(sum(tier.values()) < 2**32 for tier in priorities.values())
-    return Assignment([priorities[number] for number in sorted(priorities)], vacant=vacant)
+    tiers = [priorities[number] for number in sorted(priorities)]
+    return Assignment(tiers, vacant=vacant, placeholders=placeholders)
 
 
 @dataclass

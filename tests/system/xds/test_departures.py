@@ -44,6 +44,19 @@ def test_an_address_is_vacant_until_it_returns(node, connect):
     assert connection.stream(user_agent="gRPC Go").wait("orders").vacant == set()
 
 
+def test_an_address_does_not_get_the_placeholder_of_its_predecessor(node, connect):
+    register(node, 1, "moving")
+    register(node, 2, "moving")
+    stream = connect(node).stream(user_agent=C_CORE)
+    stream.wait("moving")
+    deregister(node, 1, "moving")
+    (first,) = stream.wait("moving", has_ports(2)).placeholders
+    register(node, 1, "moving")
+    deregister(node, 2, "moving")
+    (second,) = stream.wait("moving", has_ports(1)).placeholders
+    assert first != second
+
+
 def test_an_unhealthy_instance_is_vacant_and_causes_no_response(node, connect):
     def register_critical(port):
         check = {"Name": f"c{port}", "Status": "critical", "ServiceID": f"sick-{port}"}
