@@ -35,8 +35,11 @@ struct daemon_hooks {
     int (*reload)(struct errmsg *e);
     void (*left)(void);              /* the response to a leave request has been sent */
     void (*on_twin)(const char *at); /* of a server: see reconciler.h; may be NULL */
-    void (*on_clone)(void);     /* of a client agent: a live node has the same ID; may be NULL */
-    void (*check_files)(void);  /* checks changed configuration files; any thread; may be NULL */
+    void (*on_clone)(void);    /* of a client agent: a live node has the same ID; may be NULL */
+    void (*check_files)(void); /* checks changed configuration files; any thread; may be NULL */
+    /* A server calls it when restart_check() can read @d, and before it serves clients. May be
+     * NULL. */
+    void (*on_replicating)(const struct daemon *d);
     struct from_consul *import; /* the registrations of -from-consul; may be NULL */
 };
 

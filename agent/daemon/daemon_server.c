@@ -117,6 +117,9 @@ int daemon_start_replication(struct daemon *d, struct errmsg *e)
     d->proposer = repl_proposer(d->repl);
     d->read_barrier = repl_read_barrier(d->repl);
     d->cluster = repl_cluster(d->repl);
+    if (d->hooks.on_replicating != NULL) {
+        d->hooks.on_replicating(d);
+    }
     return 0;
 }
 

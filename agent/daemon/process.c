@@ -263,11 +263,16 @@ static void process_check_files(void)
     config_monitor_verify(&config_monitor);
 }
 
+static void process_on_replicating(const struct daemon *server)
+{
+    config_monitor_set_server(&config_monitor, server);
+}
+
 static int process_start_daemon(struct running *run, struct errmsg *e)
 {
     const int rc = daemon_start(&run->daemon, run->config, run->dir, &run->id, &run->hooks, e);
-    if (rc == 0 && run->config->server) {
-        config_monitor_set_server(&config_monitor, run->daemon);
+    if (rc != 0) {
+        config_monitor_set_server(&config_monitor, NULL);
     }
     return rc;
 }
@@ -451,6 +456,7 @@ static int process_serve(const struct config_sources *from,
                                       .on_twin = own_name ? process_end_twin : NULL,
                                       .on_clone = c->node_id == NULL ? process_on_clone : NULL,
                                       .check_files = process_check_files,
+                                      .on_replicating = process_on_replicating,
                                       .import = import};
     rc = process_start_daemon(&run, e);
     notify_start_end();
