@@ -42,7 +42,8 @@ static bool on_due(struct task *t, const struct server *to, struct request *r, u
     if (d->tag != NULL) {
         request_param(r, "tag", d->tag);
     }
-    follow_ask(&d->subscription.follow, r, FOLLOW_WAIT_MS, now_ms);
+    struct follow *follow = &d->subscription.follow;
+    follow_ask(follow, r, follow_wait_ms(follow, now_ms), now_ms);
     return true;
 }
 

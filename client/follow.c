@@ -5,7 +5,13 @@
 
 #include <assert.h>
 
-enum { CHANGES_APART_MS = 50, SAME_APART_MS = 1000, TRANSFER_MAX_MS = 600000 };
+enum { CHANGES_APART_MS = 50, PAUSE_MS = 100, SAME_APART_MS = 1000, TRANSFER_MAX_MS = 600000 };
+
+uint32_t follow_wait_ms(const struct follow *f, uint64_t now_ms)
+{
+    /* A shorter wait would end in another pause. */
+    return now_ms > f->response_time_ms + PAUSE_MS ? SAME_APART_MS : FOLLOW_WAIT_MS;
+}
 
 void follow_ask(struct follow *f, struct request *r, uint32_t wait_ms, uint64_t now_ms)
 {
@@ -24,6 +30,7 @@ uint64_t follow_answered(struct follow *f, uint64_t got, uint64_t now_ms)
 {
     uint64_t apart = got == f->index ? SAME_APART_MS : CHANGES_APART_MS;
     f->index = got == 0 ? 1 : got < f->index ? 0 : got;
+    f->response_time_ms = now_ms;
     uint64_t next = f->request_time_ms + apart;
     return next > now_ms ? next : now_ms;
 }

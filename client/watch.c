@@ -32,7 +32,7 @@ static bool on_due(struct task *t, const struct server *to, struct request *r, u
     if (s->name[strlen(s->name) - 1] == '/') {
         request_param(r, "recurse", "");
     }
-    follow_ask(&s->follow, r, FOLLOW_WAIT_MS, now_ms);
+    follow_ask(&s->follow, r, follow_wait_ms(&s->follow, now_ms), now_ms);
     return true;
 }
 

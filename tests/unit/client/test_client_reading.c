@@ -190,6 +190,14 @@ static void a_server_that_does_not_wait_is_not_asked_without_end(void **state)
     assert_int_equal(follow_answered(&f, 5, 1001), 2000);   /* at once, with nothing new */
     assert_int_equal(follow_answered(&f, 5, 31000), 31000); /* after its time: as it should be */
     assert_int_equal(follow_answered(&f, 6, 1001), 1050);   /* changes come together */
+    assert_int_equal(follow_wait_ms(&f, 1050), FOLLOW_WAIT_MS);
+
+    /* After a pause, one short wait shows a change of permissions. No further pause follows. */
+    assert_int_equal(follow_answered(&f, 6, 1002), 2000);
+    const uint32_t wait_ms = follow_wait_ms(&f, 2000);
+    assert_true(wait_ms < FOLLOW_WAIT_MS);
+    follow_ask(&f, &r, wait_ms, 2000);
+    assert_int_equal(follow_wait_ms(&f, follow_answered(&f, 6, 2000 + wait_ms)), FOLLOW_WAIT_MS);
     request_fini(&r);
 }
 
