@@ -135,27 +135,57 @@ static void status_check_gateways(struct reg_reader *reader, bool imports)
     buf_fini(&text);
 }
 
-/* Reports the first error of each service. A gateway reports an invalid policy itself. */
+/* The errors of one service. Its problem shows only one of them. */
+struct route_errors {
+    struct reg_route_error shown;
+    unsigned count;
+};
+
+/* Returns true if @error concerns a route that is served. */
+static bool route_error_is_warning(const struct reg_route_error *error)
+{
+    return slice_starts(error->where, SLICE_LIT("route "));
+}
+
+static void status_report_routes(const struct route_errors *errors)
+{
+    const struct reg_route_error *error = &errors->shown;
+    char count[48] = "";
+    if (errors->count > 1) {
+        (void)snprintf(count, sizeof count, ", 1 of %u errors", errors->count); /* it fits */
+    }
+    problem_report(FROM_STORE, CONDITION_ROUTE_REJECTED, error->service,
+                   "A route%s%.*s %s (%.*s%s): %s", error->service.len > 0 ? " of " : "",
+                   SLICE_ARGS(error->service),
+                   route_error_is_warning(error) ? "needs attention" : "was rejected",
+                   SLICE_ARGS(error->where), count, route_message(error->text).text);
+}
+
+/* Reports one problem for each service. A gateway reports an invalid policy itself. */
 static void status_check_routes(struct reg_reader *reader, bool imports)
 {
-    struct slice previous = {NULL, 0};
-    unsigned found = 0;
+    struct route_errors errors = {.count = 0};
+    unsigned reported = 0;
     struct reg_iter it;
     struct reg_route_error error;
     reg_route_errors(reader, &it);
-    while (found <= PROBLEMS_PER_CONDITION && reg_route_errors_next(&it, &error)) {
+    while (reported < PROBLEMS_PER_CONDITION && reg_route_errors_next(&it, &error)) {
         if ((!imports && route_where_is_import(error.where)) ||
-            (error.service.len == 0 && slice_is(error.where, ROUTE_POLICY_KEY)) ||
-            (found > 0 && slice_eq(error.service, previous))) {
+            (error.service.len == 0 && slice_is(error.where, ROUTE_POLICY_KEY))) {
             continue;
         }
-        found++;
-        previous = error.service;
-        const bool is_valid = slice_starts(error.where, SLICE_LIT("route "));
-        problem_report(FROM_STORE, CONDITION_ROUTE_REJECTED, error.service,
-                       "A route%s%.*s %s (%.*s): %s", error.service.len > 0 ? " of " : "",
-                       SLICE_ARGS(error.service), is_valid ? "needs attention" : "was rejected",
-                       SLICE_ARGS(error.where), route_message(error.text).text);
+        if (errors.count > 0 && !slice_eq(error.service, errors.shown.service)) {
+            status_report_routes(&errors);
+            reported++;
+            errors.count = 0;
+        }
+        if (errors.count++ == 0 ||
+            (route_error_is_warning(&errors.shown) && !route_error_is_warning(&error))) {
+            errors.shown = error;
+        }
+    }
+    if (errors.count > 0) {
+        status_report_routes(&errors);
     }
     reg_iter_end(&it);
 }

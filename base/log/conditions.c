@@ -127,8 +127,9 @@ const struct condition_row conditions[CONDITION_COUNT] = {
         "Run `rollcall routes gateways`, and read the log of the gateway's updater. For a "
         "retired gateway, run `rollcall kv delete rollcall/gateways/NAME`."),
     ROW(ROUTE_REJECTED, "route_rejected", WARNING, INSTANCES, 0, 30,
-        "Correct the route. If the cause names another version of the service, complete or roll "
-        "back the release. GET /v1/routes/errors lists all errors."),
+        "Correct the route. If the cause names another version of the service, give both versions "
+        "the same protection, or roll back the release. Completing the release removes protection "
+        "that the new version lacks. GET /v1/routes/errors lists all errors."),
     ROW(SPLIT_OUTAGE, "split_outage", CRITICAL, INSTANCES, 0, 0,
         "Start or repair the instances that have a share, or change or delete the split with "
         "`rollcall routes split`."),

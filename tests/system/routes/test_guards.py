@@ -10,6 +10,7 @@ from tests.support.releases import finalize
 from tests.system.routes.release_fleet import Fleet
 from tests.system.routes.release_model import TAGS, random_versions
 from tests.system.routes.sample_services import register
+from tests.system.status.problems import wait_problem
 
 
 def start(node, tag, *lines, revision=0, **fields):
@@ -92,6 +93,20 @@ GUARDS = {
         {"/a/1": "login v1 v2"},
     ),
 }
+
+
+def test_the_status_counts_a_guard_beside_a_rejected_route(server):
+    node, (old, new, _) = server(), GUARDS["a regular expression"]
+    start(node, "v1", *old)
+    start(node, "v2", *new, revision=1)
+
+    def cause():
+        return wait_problem(node, "route_rejected")["Cause"]
+
+    assert "another version" in cause()
+    start(node, "v2", *new, "FETCH /nowhere", revision=2)
+    until("the rejected route", lambda: "was rejected" in cause())
+    assert "1 of 2 errors" in cause()
 
 
 @pytest.mark.parametrize("case", GUARDS)
