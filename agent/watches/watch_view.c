@@ -132,8 +132,8 @@ int watch_view_ask(const struct watch_view *v,
 bool watch_view_take(struct watch_view *v, const char *type, struct http_answer *a)
 {
     uint64_t hash = hash64(HASH64_INIT + (uint64_t)a->status, buf_slice(&a->body));
-    bool changed = a->index != v->index || strcmp(a->hash, v->hash) != 0;
-    bool another = !v->any || (changed && hash != v->seen);
+    /* The index does not decide, because a change of the token's permissions keeps it. */
+    bool another = !v->any || hash != v->seen;
     if (another) {
         watch_view_shape(v, type, a);
         another = !v->any || !v->delivers_events || !slice_is(buf_slice(&a->body), "[]\n");

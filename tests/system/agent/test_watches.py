@@ -385,3 +385,19 @@ def test_refused_watch_logs_the_missing_rule(server):
     watch = {**WATCHES["key"], "args": ["/bin/true"]}
     node = server(acl=True, config={"watches": [watch]})
     node.wait_logged("Watch failed", "403", 'the token needs this rule: key "w/a"')
+
+
+def test_change_of_permissions_runs_the_handler(server):
+    node = server(acl=True)
+    register_web(node, [])
+    rules = 'node_prefix "" { policy = "read" } service "consul" { policy = "read" } '
+    policy = node.put("/v1/acl/policy", {"Name": "watch", "Rules": rules})
+    token = node.put("/v1/acl/token", {"Policies": [{"Name": "watch"}]})["SecretID"]
+    node.config["watches"] = [{**recording_watch(node, "services"), "token": token}]
+    node.config["log_level"] = "debug"
+    node.restart()
+    wait_for_input(node, "services", lambda services: "web" not in services)
+    node.wait_logged("Blocking query started waiting")
+    policy["Rules"] += 'service "web" { policy = "read" }'
+    node.put(f"/v1/acl/policy/{policy['ID']}", policy)
+    wait_for_input(node, "services", lambda services: "web" in services)
