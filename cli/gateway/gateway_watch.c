@@ -287,19 +287,23 @@ int gateway_watch_forever(struct gateway_watch *w)
         w->inspection.must_warn = true;
     }
     const size_t mark = cli_mark(w->feed.call);
-    for (;;) {
+    for (bool had_same_index = false;;) {
         size_t pause_ms = 0;
         const bool has_drifted = watch_inspect(w);
         if (has_drifted) {
             watch_repair(w, &feed);
         }
-        /* A permission that changed during the long pause would not end a blocking query. */
-        const bool blocks = !has_drifted && (w->was_idle || feed.apply.pause_ms > 0);
+        /* A permission that changed during a pause would not end a blocking query. That is likely
+         * after an update, and after a first such change, whose response has the same index. */
+        const bool blocks =
+            !has_drifted && ((w->was_idle && !had_same_index) || feed.apply.pause_ms > 0);
+        const uint64_t index = feed.index;
         w->was_idle = true;
         do { /* route_selection_reject() limits the repetitions */
             pause_ms = watch_update(w, &feed, blocks);
             cli_release(w->feed.call, mark);
         } while (feed.needs_previous);
+        had_same_index = blocks && feed.index == index;
         route_feed_report(&feed);
         route_feed_pause(&feed, (unsigned)pause_ms);
     }

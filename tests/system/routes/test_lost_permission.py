@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
@@ -210,6 +211,21 @@ def test_render_keeps_its_file(node, tmp_path):
         assert watcher.text() == before
         grant.update("policy")
         wait_state(node, "edge", "current")
+
+
+@pytest.mark.ci
+def test_watch_applies_the_second_of_two_permission_changes(node, tmp_path):
+    """The second change falls into the pause after the response to the first."""
+    grant = Grant(node, WEB + SHOP["node"], "")
+    args = ["routes", "render", "-watch", f"-out={tmp_path / 'routes.conf'}", "nginx"]
+    watcher = Watcher([node.binary, *args], tmp_path, node.cli_env(grant.secret))
+    with contextlib.closing(watcher):
+        watcher.start()
+        until("the file", watcher.file.exists)
+        time.sleep(3)  # the first queries have short waits, which would hide the fault
+        grant.update("policy", Rules='service "absent" { policy = "read" }')
+        grant.update("policy", Rules=SHOP["service"])
+        until("shop, before a wait of 60 s ends", lambda: "10.0.0.2" in watcher.text(), 30)
 
 
 def check_sync_keeps_lost_objects(sync, kind):
