@@ -102,6 +102,16 @@ static void put_newer(struct json *j,
                          in->error.len < GATEWAY_ERROR_MAX ? in->error.len : GATEWAY_ERROR_MAX)));
 }
 
+static void encode_flags(struct json *j, bool reports_each_index, bool lists_instances)
+{
+    if (reports_each_index) {
+        json_emit(j, "?:?", J(REPORT_EACH_INDEX), J_BOOL(true));
+    }
+    if (lists_instances) {
+        json_emit(j, "?:?", J(REPORT_INSTANCES), J_BOOL(true));
+    }
+}
+
 /* @stored: the key as it is now; its value may be empty. */
 static void encode_report(struct buf *out,
                           const struct report_in *in,
@@ -115,12 +125,7 @@ static void encode_report(struct buf *out,
     struct json j = json_to(out);
     json_emit(&j, "{Format:?,Index:?,Since:?,Seen:?", J(in->format), J(in->index),
               J_DATE(since_of(in->since, since_at(before, in->index), now_ns)), J_DATE(now_ns));
-    if (in->each_index) {
-        json_emit(&j, "?:?", J(REPORT_EACH_INDEX), J_BOOL(true));
-    }
-    if (in->lists_instances) {
-        json_emit(&j, "?:?", J(REPORT_INSTANCES), J_BOOL(true));
-    }
+    encode_flags(&j, in->each_index, in->lists_instances);
     if (in->polled != NULL) {
         json_emit(&j, "?:?,?:?", J(REPORT_ROUTES_INDEX), J(in->polled->routes),
                   J(REPORT_CLUSTERS_INDEX), J(in->polled->clusters));
@@ -153,6 +158,7 @@ static bool encode_release(struct buf *out, const struct reg_kv *before, bool ha
     p.raw[REPORT_RELEASED] = gateway_record_member(p.raw[REPORT_WAITING], REPORT_INDEX);
     json_obj(&j);
     gateway_record_members(&j, &p);
+    encode_flags(&j, p.reports_each_index, p.lists_instances);
     if (has_indexes) {
         json_emit(&j, "?:?,?:?", J(REPORT_SEEN_INDEX), J(p.seen_index), J(REPORT_WAITING_INDEX),
                   J(p.waiting_index));

@@ -126,8 +126,10 @@ def test_a_hold_does_not_hide_a_stopped_gateway(watch):
     time.sleep(GRACE_S)  # the states may differ only after this time
     until("the states", lambda: states(node) == {"stopped": "outdated", "running": "waiting"})
     wait_problem(node, "gateway_outdated", Subject="stopped")
+    node.output("routes", "release", "stopped")
+    assert states(node)["stopped"] == "outdated"
     start("stopped", "-share=30%", target="nginx", service=None)
-    wait_state(node, "stopped", "waiting")
+    wait_state(node, "stopped", "current")
 
 
 @pytest.mark.ci
