@@ -277,19 +277,20 @@ static bool release_is_less_protected(const struct reg_route *a, const struct re
 /* Returns true if the routes in @own serve requests of @borrowed with less protection. */
 static bool release_lacks_protection(const struct route_list *own, const struct reg_route *borrowed)
 {
-    bool is_exposed = false;
+    uint64_t exposing_rank = UINT64_MAX;
+    uint64_t covering_rank = UINT64_MAX;
     for (size_t i = 0; i < own->routes.len; i++) {
         const struct reg_route *route = &own->routes.items[i];
         if (route->disabled || !routes_overlap(route, borrowed)) {
             continue;
         }
         if (release_is_less_protected(route, borrowed)) {
-            is_exposed = true;
+            exposing_rank = MIN(exposing_rank, reg_route_rank(route));
         } else if (route_covers(route, borrowed)) {
-            return false;
+            covering_rank = MIN(covering_rank, reg_route_rank(route));
         }
     }
-    return is_exposed;
+    return exposing_rank != UINT64_MAX && exposing_rank <= covering_rank;
 }
 
 /* Reports the first path that only a route of production protects at a preview. A test of that
