@@ -2,6 +2,8 @@
  * large service, a record is read only while its class has no passing instance. */
 #include "registry/routes/route_groups.h"
 
+#include <assert.h>
+
 #include "base/hash.h"
 #include "registry/gc/live.h"
 #include "registry/query/rows.h"
@@ -52,6 +54,7 @@ static struct instance_class *classes_count(struct instance_classes *classes,
         (void)hash_map_put(&classes->positions, key, position); /* it is absent */
         stored_must(vector_push(&classes->list, &empty) ? 0 : E_NOMEM, "routes");
     }
+    assert(position < classes->list.len);
     struct instance_class *class = &classes->list.items[position];
     class->members.count++;
     class->members.newest = MAX(class->members.newest, values[PUBLISHED_INDEX]);
