@@ -162,6 +162,7 @@ def test_previous_release_applies_a_skipped_split(cluster, previous_binary, tmp_
     until("the routes", lambda: weights(old) == {9001: 1})
 
 
+@pytest.mark.ci
 def test_nginx_of_the_guide_keeps_a_dry_run_off_its_disk(server, tmp_path):
     node, (port,) = server(), free_ports(1)
     node.put("/v1/kv/large", os.urandom(400_000))
