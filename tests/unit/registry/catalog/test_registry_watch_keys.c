@@ -471,6 +471,23 @@ static void encode_local_command(struct buf *command)
 
 /* ---- histories ---- */
 
+/* Returns true if a repetition of the applied registration may move its instance. The instance has
+ * stayed on another server, and the registration has changed the conditions for that: it may have
+ * removed a running check, or has stored a node check there, which no endpoint combines with it. */
+static bool may_move_next_time(struct slice body)
+{
+    struct reg_register c;
+    struct reg_check check;
+    struct reg_service instance;
+    assert_int_equal(reg_register_decode(body, &c, &check, 1), 0);
+    reg_read_begin(F.server.rd);
+    const bool is_on_receiver = reg_service_find(F.server.rd, c.node.name, c.service.id, &instance);
+    reg_read_end(F.server.rd);
+    const bool has_node_check = c.n_checks > 0 && check.service_id.len == 0;
+    return (c.flags & REG_REG_SERVICE) != 0 && !is_on_receiver &&
+           ((c.flags & REG_REG_REPLACE_CHECKS) != 0 || has_node_check);
+}
+
 static void step(bool repeats)
 {
     struct buf command = BUF_INIT;
@@ -486,7 +503,7 @@ static void step(bool repeats)
     (void)observe();
     struct reg_command parts;
     assert_int_equal(reg_command_open(buf_slice(&command), &parts), 0);
-    if (repeats && result.ok && parts.type == REG_CMD_REGISTER) {
+    if (repeats && result.ok && parts.type == REG_CMD_REGISTER && !may_move_next_time(parts.body)) {
         assert_false(apply_on_server(&command).changed);
         pass_barrier();
         assert_int_equal(observe(), 0);
