@@ -164,6 +164,7 @@ struct follower {
     size_t insert_sent;          /* bytes of the next one */
     uint64_t at;                 /* it knows all up to this mark when it has the text; it may be of
                                     another server, and yet to come here */
+    uint64_t required;           /* a complete state must have the changes up to this index */
     uint32_t n_signs;            /* the last sign of life that it needs no more */
     struct demand_client client; /* for the lookup statistics */
     uint8_t count_in_s;          /* when it is counted as a reader again */

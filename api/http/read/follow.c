@@ -162,14 +162,22 @@ static bool start_covers(const struct channel_start *s, uint64_t from)
            (s->job.from != 0 && s->job.from < from && (s->answer == NULL || s->job.n_marks > 0));
 }
 
+/* Returns true if @s has a complete state that may lack a change up to the index @required. */
+static bool start_is_outdated(const struct channel_start *s, uint64_t required)
+{
+    struct channel_text later;
+    return s->answer != NULL && s->job.n_marks == 0 && s->job.upto < required &&
+           (s->channel->behind || channel_seek(s->channel, s->job.upto, &later) != CHANNEL_END);
+}
+
 /* NULL: there is none; else a reference. */
-static struct channel_start *start_find(struct api_channel *c, uint64_t from)
+static struct channel_start *start_find(struct api_channel *c, uint64_t from, uint64_t required)
 {
     struct list *next;
     for (struct list *l = c->starts.next; l != &c->starts; l = next) {
         struct channel_start *s = container_of(l, struct channel_start, link);
         next = l->next;
-        if (!start_serves(c, s)) {
+        if (!start_serves(c, s) || start_is_outdated(s, required)) {
             start_retire(s);
         } else if (start_covers(s, from)) {
             s->refs++;
@@ -183,7 +191,7 @@ static struct channel_start *start_find(struct api_channel *c, uint64_t from)
 static void follower_start(struct follower *f, uint64_t from)
 {
     struct api_channel *c = f->channel;
-    struct channel_start *s = start_find(c, from);
+    struct channel_start *s = start_find(c, from, f->required);
     s = s != NULL ? s : start_new(c, from, f->x);
     f->start = s;
     f->anew = f->missed = false;
@@ -353,6 +361,11 @@ size_t follower_go_on(struct follower *f)
         follower_start_again(f, f->at);
         return 0;
     }
+    if (f->start != NULL && start_is_outdated(f->start, f->required)) {
+        follower_start_again(f, f->at); /* the rendering began before the client arrived */
+        f->required = 0;                /* the next one begins after that */
+        return 0;
+    }
     if (follower_take(f)) {
         return follower_send(f);
     }
@@ -416,6 +429,7 @@ void api_follow(struct api_req *pub,
                            .channel = c,
                            .who = r->pub.who,
                            .at = from,
+                           .required = r->read.stale ? 0 : reg_reader_seen(r->loop->reader),
                            .n_signs = c->n_signs,
                            .client = read_demand_client(r)};
     list_push(&c->clients, &f->all);

@@ -328,6 +328,26 @@ def test_concurrent_resumes_each_receive_their_missed_changes(server, subscribe)
         assert replica.changes[:-1] == [index for index in changes if index > start]
 
 
+@pytest.mark.parametrize("mode", ["", "&consistent"])
+@pytest.mark.parametrize("other_keys", [0, 5000])  # a large state is rendered on a thread
+def test_first_state_has_every_acknowledged_write(server, subscribe, mode, other_keys):
+    """Subscribers of one query share a rendered state, which can be older than the write."""
+    node = server()
+    put_keys(node, "k/other/", other_keys)
+
+    def write_and_subscribe(writer):
+        for number in range(10):
+            key = f"k/{writer}/{number}"
+            node.put(f"/v1/kv/{key}", "v")
+            replica = subscribe(node, f"key=k/{mode}")
+            replica.read_until(lambda replica=replica: replica.reset_index)
+            assert key in replica.names()
+            replica.close()
+
+    with ThreadPoolExecutor(3) as pool:
+        list(pool.map(write_and_subscribe, range(3)))
+
+
 def test_without_history_each_change_is_a_reset(server, subscribe):
     node = server(config=NO_HISTORY)
     register(node, "web", "web-1")
