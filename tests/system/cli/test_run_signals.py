@@ -5,6 +5,7 @@ import fcntl
 import json
 import os
 import pty
+import shlex
 import signal
 import socket
 import struct
@@ -604,7 +605,7 @@ def test_successor_of_an_upgrade_is_supervised(node, start):
 
 def test_process_without_the_port_is_no_successor(node, start, tmp_path):
     [other] = free_ports(1)
-    script = f'{" ".join(PROGRAM)} {other} {tmp_path}/helper & exec "$@"'
+    script = f'{shlex.join(PROGRAM)} {other} {tmp_path}/helper & exec "$@"'
     run = start(node, wrapper=["sh", "-c", script, "sh"])
     wait_listed(node)
     until("the helper", lambda: socket.create_connection(("127.0.0.1", other))).close()
