@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 AUTH_BY = "authentication"
 AUTHENTICATED = "authenticated"
 MARKER = "rollcall-marker."
+DERIVED_NAME = re.compile(r"\.-(?!pool-)")  # a published route can also have a pool in its name
 
 
 @dataclass(frozen=True)
@@ -53,7 +54,8 @@ def evaluate(table, path, method="GET", host="example.org"):
         ):
             if "route" not in route:
                 break
-            return Outcome(route["route"]["cluster"], needs_of(route), ".-" in route["name"])
+            is_derived = DERIVED_NAME.search(route["name"]) is not None
+            return Outcome(route["route"]["cluster"], needs_of(route), is_derived)
     return Outcome(None)
 
 
