@@ -274,29 +274,52 @@ static bool release_is_less_protected(const struct reg_route *a, const struct re
     return b->auth == ROUTE_AUTH_REQUIRED && a->auth != ROUTE_AUTH_REQUIRED;
 }
 
+/* Returns true if @production also exempts the requests of @route from its route @borrowed. */
+static bool release_has_exemption(const struct route_list *production,
+                                  const struct reg_route *route,
+                                  const struct reg_route *borrowed)
+{
+    for (size_t i = 0; i < production->routes.len; i++) {
+        const struct reg_route *other = &production->routes.items[i];
+        if (!other->disabled && routes_match_equally(other, route) &&
+            !release_is_less_protected(route, other) &&
+            reg_route_rank(other) < reg_route_rank(borrowed)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Returns true if the routes in @own serve requests of @borrowed with less protection. */
-static bool release_lacks_protection(const struct route_list *own, const struct reg_route *borrowed)
+static bool release_lacks_protection(const struct route_list *own,
+                                     const struct route_list *production,
+                                     const struct reg_route *borrowed,
+                                     int64_t *steps_left)
 {
     uint64_t exposing_rank = UINT64_MAX;
     uint64_t covering_rank = UINT64_MAX;
-    for (size_t i = 0; i < own->routes.len; i++) {
+    for (size_t i = 0; i < own->routes.len && --*steps_left > 0; i++) {
         const struct reg_route *route = &own->routes.items[i];
         if (route->disabled || !routes_overlap(route, borrowed)) {
             continue;
         }
         if (release_is_less_protected(route, borrowed)) {
-            exposing_rank = MIN(exposing_rank, reg_route_rank(route));
+            *steps_left -= (int64_t)production->routes.len;
+            if (!release_has_exemption(production, route, borrowed)) {
+                exposing_rank = MIN(exposing_rank, reg_route_rank(route));
+            }
         } else if (route_covers(route, borrowed)) {
             covering_rank = MIN(covering_rank, reg_route_rank(route));
         }
     }
-    return exposing_rank != UINT64_MAX && exposing_rank <= covering_rank;
+    return *steps_left > 0 && exposing_rank != UINT64_MAX && exposing_rank <= covering_rank;
 }
 
 /* Reports the first path that only a route of production protects at a preview. A test of that
  * path passes, although it will be open after the release. The borrowed routes follow @own. */
 static void release_check_borrowed(struct release *release,
                                    const struct route_list *own,
+                                   const struct route_list *production,
                                    const struct route_list *copies)
 {
     int64_t steps_left = GUARD_STEPS_MAX / PREVIEWS_MAX; /* apart from those of the guards */
@@ -305,8 +328,7 @@ static void release_check_borrowed(struct release *release,
         if (route->auth != ROUTE_AUTH_REQUIRED) {
             continue;
         }
-        steps_left -= (int64_t)own->routes.len;
-        if (release_lacks_protection(own, route)) {
+        if (release_lacks_protection(own, production, route, &steps_left)) {
             char text[ROUTE_PATH_MAX + 200];
             (void)snprintf(text, sizeof text,
                            "another version of the service protects %.*s%s; the previewed version "
@@ -334,7 +356,7 @@ static bool release_add_preview(struct release *release,
     must_have(&storage);
 
     release_copy_routes(&copies, preview, own, production, host);
-    release_check_borrowed(release, own, &copies);
+    release_check_borrowed(release, own, production, &copies);
     const bool fits = release_add_guards(release, &copies, true) &&
                       derived->routes.len + copies.routes.len <= PREVIEW_ROUTES_MAX;
     for (size_t i = 0; fits && i < copies.routes.len; i++) {

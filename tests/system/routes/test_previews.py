@@ -50,6 +50,8 @@ def test_preview_warns_of_protection_that_only_production_has(server):
     assert "Warning" not in preview(node, "shop")
     start(node, "green", "/* auth=required", "/admin/public/* auth=none")
     assert warning in preview(node, "shop")
+    start(node, "blue", "/* auth=none", "/admin/* auth=required", "/admin/public/* auth=none")
+    assert "Warning" not in preview(node, "shop")
 
 
 def test_preview_of_imported_routes_and_of_a_tag_without_routes(server):
