@@ -29,7 +29,7 @@ def allow_anonymous(server, rules):
 
 
 def test_first_screen_is_the_login_and_the_requested_page_follows(ui, browser):
-    for route, text in (("#/", "No unhealthy services"), ("#/services?q=web", "1 match")):
+    for route, text in (("#/", "All services"), ("#/services?q=web", "1 match")):
         ui.load(route)
         assert browser.text("h1") == "Log in"
         assert not browser.run(f"!!{element('main .trouble')}")
