@@ -50,7 +50,8 @@ static bool proposer_is_stale(struct reg_proposal *proposal, const struct propos
 {
     const uint64_t submitted_ms = proposal->submitted_ms;
     const uint64_t hold_ms = state->term == 0 ? state->hold_ms : reg_hold_limit_ms(state->hold_ms);
-    if (proposal->term != 0 && proposal->term != state->term) {
+    if ((proposal->term != 0 && proposal->term != state->term) ||
+        atomic_load(&proposal->is_withdrawn)) {
         return true;
     }
     if (state->now_ms >= submitted_ms + hold_ms ||

@@ -65,6 +65,9 @@ struct reg_proposal {
     /* True: the command is also refused after a stall of REG_STALL_MS. The sender may set this
      * while the proposal is pending, when a newer decision replaces it. */
     atomic_bool perishable;
+    /* The sender sets this while the proposal is pending. The command is then refused with
+     * E_NOTLEADER, unless it has been appended or forwarded. */
+    atomic_bool is_withdrawn;
     /* If not 0, a follower has authorized the command with the ACLs of this registry index. It is
      * refused with E_NOTLEADER unless another server leads, and confirms that they are current. */
     uint64_t acl_index;

@@ -196,7 +196,7 @@ void agent_calls_cancel(struct agent_conn *agent)
         list_remove(link);
         call->agent = NULL;
         list_remove(&call->queue_link);
-        if (!agent_proposals_in_flight(call->batch)) {
+        if (!agent_proposals_withdraw(call->batch)) {
             agent_call_free(call);
         }
     }

@@ -5,9 +5,9 @@
  * result depends on the registration of its check. If vetting does not accept a command while
  * others are in flight, the batch therefore waits for them and vets that command again.
  *
- * A command does not outlast a stall or a change of the leader in the proposer's queue. The agent
- * may have moved to another server by then, and the command would undo its newer ones. An agent
- * that has stayed gets E_NOTLEADER, and sends its current state again. */
+ * In the proposer's queue, a command does not outlast its connection, a stall or a change of the
+ * leader. The agent may have moved to another server by then, and the command would undo its newer
+ * ones. An agent that has stayed gets E_NOTLEADER, and sends its current state again. */
 #include "cluster/server/listener_private.h"
 
 #include "base/log/log.h"
@@ -274,9 +274,15 @@ int agent_proposals_add(struct pending_call *call, struct slice body)
     return 0;
 }
 
-bool agent_proposals_in_flight(const struct proposal_batch *batch)
+bool agent_proposals_withdraw(struct proposal_batch *batch)
 {
-    return batch != NULL && batch->n_in_flight > 0;
+    if (batch == NULL) {
+        return false;
+    }
+    for (unsigned i = 0; i < batch->n_started; i++) {
+        atomic_store(&batch->commands[i].proposal.is_withdrawn, true);
+    }
+    return batch->n_in_flight > 0;
 }
 
 void agent_proposals_free(struct pending_call *call)

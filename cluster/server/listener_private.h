@@ -216,8 +216,8 @@ void agent_call_free(struct pending_call *call);
 /* Queues the commands in @body, which is copied. After 0, agent_call_finish() follows. Returns
  * E_PROTO, E_FULL or E_NOMEM otherwise. */
 int agent_proposals_add(struct pending_call *call, struct slice body);
-/* Returns true while the proposer holds a command of @batch, which may be NULL. */
-bool agent_proposals_in_flight(const struct proposal_batch *batch);
+/* Withdraws the commands of @batch, which may be NULL. Returns true if the proposer holds one. */
+bool agent_proposals_withdraw(struct proposal_batch *batch);
 /* Frees the batch of @call, if it has one. */
 void agent_proposals_free(struct pending_call *call);
 

@@ -99,6 +99,23 @@ static void a_command_with_unconfirmed_acls_can_only_be_forwarded(void **state)
     assert_int_equal(proposer.count, 0);
 }
 
+static void a_withdrawn_proposal_is_stale(void **state)
+{
+    (void)state;
+    struct reg_proposal proposal = {.term = TERM, .submitted_ms = T0};
+    const struct proposer_state now = {.now_ms = T0, .term = TERM, .hold_ms = HOLD};
+    struct proposer proposer;
+    struct list stale;
+    proposer_init(&proposer);
+    list_init(&stale);
+    proposer_add(&proposer, &proposal);
+    proposer_drop_stale(&proposer, &now, 1, &stale);
+    assert_int_equal(proposer.count, 1);
+    atomic_store(&proposal.is_withdrawn, true);
+    proposer_drop_stale(&proposer, &now, 1, &stale);
+    assert_int_equal(proposer.count, 0);
+}
+
 static void stale_proposals_do_not_count_toward_the_scan_limit(void **state)
 {
     (void)state;
@@ -125,6 +142,7 @@ int main(void)
         cmocka_unit_test(gaps_between_steps_add_up_to_the_stall_time),
         cmocka_unit_test(term_and_age_decide_whether_a_proposal_is_stale),
         cmocka_unit_test(a_command_with_unconfirmed_acls_can_only_be_forwarded),
+        cmocka_unit_test(a_withdrawn_proposal_is_stale),
         cmocka_unit_test(stale_proposals_do_not_count_toward_the_scan_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
