@@ -202,7 +202,8 @@ static void reads_renew_lease(struct repl *repl)
 }
 
 /* A server that has just started, or was away, has caught up once it has applied what the leader
- * had committed when it was first heard. Without a leader an old state is better than none. */
+ * had committed when it was first heard. Without a leader an old state is better than none, unless
+ * a voter with newer data is about to be elected. */
 static void reads_track_filled(struct repl *repl)
 {
     struct reads *reads = &repl->reads;
@@ -225,7 +226,8 @@ static void reads_track_filled(struct repl *repl)
     /* A new leader's store can lack entries of earlier terms, for example after a crash. */
     const bool cannot_commit =
         leader == 0 || (core_leads(repl) && repl->raft.commit_index < repl->guard.barrier.index);
-    bool alone = cannot_commit && reads->old_ms != 0 && core_now_ms(repl) >= reads->old_ms;
+    bool alone = cannot_commit && reads->old_ms != 0 && core_now_ms(repl) >= reads->old_ms &&
+                 !voting_expects_newer_leader(repl);
     if (status_leads_with_store(repl) || caught_up || alone) {
         atomic_store_explicit(&reads->filled, true, memory_order_release);
     }

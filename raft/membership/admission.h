@@ -69,6 +69,9 @@ void admission_on_transfer(struct repl *repl, uint64_t from, uint64_t index, uin
 /* Withholds a vote for a candidate that lacks newer data. Returns true if libraft may receive
  * @message. */
 bool voting_accepts(struct repl *repl, struct raft_message *message);
+/* Returns true if a quorum is reachable, and one of its voters has committed entries that this
+ * server lacks. */
+bool voting_expects_newer_leader(const struct repl *repl);
 /* Returns the server whose committed entries keep this one from becoming leader, or NULL. With a
  * server, @text receives a sentence that names it. */
 const struct peer *admission_describe_wait(const struct repl *repl, char *text, size_t size);

@@ -88,6 +88,29 @@ bool voting_accepts(struct repl *repl, struct raft_message *message)
            voting_judge(repl, candidate, &newest) == ELECTION_ALLOWED || election_withhold(message);
 }
 
+static bool voting_is_reachable(const struct peer *peer)
+{
+    return peer != NULL && peer->state == PEER_ALIVE && !peer->refuses;
+}
+
+bool voting_expects_newer_leader(const struct repl *repl)
+{
+    const struct peer *newest = repl->peers != NULL ? voting_find_newer(repl) : NULL;
+    if (!voting_is_reachable(newest)) {
+        return false;
+    }
+    uint64_t voters[FOLLOWERS_MAX];
+    const unsigned n = core_voters(repl, voters);
+    unsigned n_reachable = 0;
+    bool newest_votes = false;
+    for (unsigned i = 0; i < n; i++) {
+        n_reachable += voters[i] == repl->options.id ||
+                       voting_is_reachable(peers_find(repl->peers, voters[i]));
+        newest_votes |= voters[i] == newest->raft_id;
+    }
+    return newest_votes && 2 * n_reachable > n;
+}
+
 const struct peer *admission_describe_wait(const struct repl *repl, char *text, size_t size)
 {
     const struct peer *newest =
