@@ -290,7 +290,8 @@ static bool release_has_exemption(const struct route_list *production,
     return false;
 }
 
-/* Returns true if the routes in @own serve requests of @borrowed with less protection. */
+/* Returns true if the routes in @own serve requests of @borrowed with less protection. When
+ * no steps are left, it searches for no further exemptions, so that it warns if in doubt. */
 static bool release_lacks_protection(const struct route_list *own,
                                      const struct route_list *production,
                                      const struct reg_route *borrowed,
@@ -298,21 +299,22 @@ static bool release_lacks_protection(const struct route_list *own,
 {
     uint64_t exposing_rank = UINT64_MAX;
     uint64_t covering_rank = UINT64_MAX;
-    for (size_t i = 0; i < own->routes.len && --*steps_left > 0; i++) {
+    *steps_left -= (int64_t)own->routes.len;
+    for (size_t i = 0; i < own->routes.len; i++) {
         const struct reg_route *route = &own->routes.items[i];
         if (route->disabled || !routes_overlap(route, borrowed)) {
             continue;
         }
         if (release_is_less_protected(route, borrowed)) {
             *steps_left -= (int64_t)production->routes.len;
-            if (!release_has_exemption(production, route, borrowed)) {
+            if (*steps_left <= 0 || !release_has_exemption(production, route, borrowed)) {
                 exposing_rank = MIN(exposing_rank, reg_route_rank(route));
             }
         } else if (route_covers(route, borrowed)) {
             covering_rank = MIN(covering_rank, reg_route_rank(route));
         }
     }
-    return *steps_left > 0 && exposing_rank != UINT64_MAX && exposing_rank <= covering_rank;
+    return exposing_rank != UINT64_MAX && exposing_rank <= covering_rank;
 }
 
 /* Reports the first path that only a route of production protects at a preview. A test of that

@@ -54,6 +54,16 @@ def test_preview_warns_of_protection_that_only_production_has(server):
     assert "Warning" not in preview(node, "shop")
 
 
+def test_preview_warns_despite_many_open_paths_that_production_has_too(server):
+    node = server()
+    paths = [f"/admin/p{number}/* auth=none" for number in range(300)]
+    shared = ["\n".join(paths[first : first + 15]) for first in range(0, len(paths), 15)]
+    start(node, "blue", "/* auth=none", "/admin/* auth=required", *shared)
+    split(node, blue=100, green=0)
+    start(node, "green", "/* auth=none", *shared)
+    assert "protects /admin/*" in preview(node, "shop", "green", HOST)
+
+
 def test_preview_of_imported_routes_and_of_a_tag_without_routes(server):
     node = server(config={"route_imports": True})
     start(node, "blue", Tags=["urlprefix-shop.test/", "urlprefix-/old"])
