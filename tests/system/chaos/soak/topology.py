@@ -35,8 +35,8 @@ class Connection(HttpClient):
         self.connect = node.connect
 
 
-def attempt(node, method, path, body=None, token=..., timeout_s=3.0):
-    """Send a request once. Return the response, or None if there is none."""
+def send(node, method, path, body=None, token=..., timeout_s=3.0):
+    """Send a request once. Return the response, or raise one of CONNECTION_ERRORS."""
     connection = vars(_thread).get(node.name)
     if not connection or connection.connect != node.connect:  # an earlier test had the same name
         connection = vars(_thread)[node.name] = Connection(node)
@@ -44,6 +44,14 @@ def attempt(node, method, path, body=None, token=..., timeout_s=3.0):
         return connection.request(method, path, body, token, timeout_s=timeout_s)
     except CONNECTION_ERRORS:
         connection.disconnect()  # the node's address or certificate may have changed
+        raise
+
+
+def attempt(node, method, path, body=None, token=..., timeout_s=3.0):
+    """Send a request once. Return the response, or None if there is none."""
+    try:
+        return send(node, method, path, body, token, timeout_s)
+    except CONNECTION_ERRORS:
         return None
 
 

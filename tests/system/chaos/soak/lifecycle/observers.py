@@ -4,19 +4,21 @@ import collections
 import contextlib
 import functools
 import math
+import os
 import random
 import time
 
 import dns.exception
 import dns.rcode
 
+from tests.system.chaos.deployment import CONNECTION_ERRORS
 from tests.system.chaos.soak.lifecycle.callers.c_program import CProgram
 from tests.system.chaos.soak.lifecycle.callers.grpc_client import GrpcClient
 from tests.system.chaos.soak.lifecycle.callers.observer import CallerObserver
 from tests.system.chaos.soak.lifecycle.callers.resolver import Resolver
 from tests.system.chaos.soak.lifecycle.pairs import PART_OF_SERVICE
 from tests.system.chaos.soak.lifecycle.truth import View
-from tests.system.chaos.soak.topology import READ_CATALOG, attempt, succeed
+from tests.system.chaos.soak.topology import READ_CATALOG, send, succeed
 
 PAUSE_S, TIMEOUT_S = 0.5, 2.0
 ROUTED = ("web", "cart", "pay", "shop", "hello", "orders")
@@ -34,9 +36,12 @@ def distinct(addresses):
 
 def look_up_by_http(node, dc, service, secret):
     path = f"/v1/health/service/{service}?passing&dc={dc}"
-    response = attempt(node, "GET", path, token=secret, timeout_s=TIMEOUT_S)
-    if not response or response.status != 200:
-        return f"{response.status} {response.text[:200]}" if response else "no response"
+    try:
+        response = send(node, "GET", path, token=secret, timeout_s=TIMEOUT_S)
+    except CONNECTION_ERRORS as error:
+        return f"no response ({error!r}, load {os.getloadavg()[0]:.0f})"
+    if response.status != 200:
+        return f"{response.status} {response.text[:200]}"
     return distinct(
         f"{entry['Service']['Address'] or entry['Node']['Address']}:{entry['Service']['Port']}"
         for entry in response.json()
