@@ -133,6 +133,7 @@ enum {
     FEATURE_DEREGISTERED_CHECKS = 15, /* a removed check with a custom ID leaves a tombstone */
     FEATURE_PROCESS_WARMUP = 15,      /* a new process of an instance starts its warm-up again */
     FEATURE_SNAPSHOT_AGENTS = 15,     /* snapshot agents store reports in keys */
+    FEATURE_WAN_STALE_INDEX = 15,     /* a WAN heartbeat says how current its server's store is */
 
     FEATURE_VERSION = 15 /* of this program: the highest value above */
 };

@@ -58,6 +58,7 @@ static const struct {
     {FEATURE_DEREGISTERED_CHECKS, "Removed checks whose late requests reach no other host's check"},
     {FEATURE_PROCESS_WARMUP, "Warm-up for a new process that takes over a passing instance"},
     {FEATURE_SNAPSHOT_AGENTS, "Status reports of snapshot agents"},
+    {FEATURE_WAN_STALE_INDEX, "Lookups that use the newest data of a datacenter without a leader"},
 };
 
 /* Returns the release whose feature version is @version, or "". */

@@ -375,6 +375,7 @@ void directory_hear(struct directory *directory,
     member->alive = true;
     member->has_leader = status->has_leader;
     member->is_leader = status->is_leader;
+    member->stale_index = status->stale_index;
     member->rtt_ns[member->n_samples++ % WAN_RTT_SAMPLES] = MAX(rtt_ns, 1);
     if (!status->has_lists) {
         return;
@@ -514,15 +515,36 @@ bool directory_decode(struct directory *directory, struct slice encoded)
 
 /* ---- targets ---- */
 
-/* Prefers a server with a leader, then the leader itself, and then the current target. A follower
- * needs another round trip for each write and consistent read. The hash breaks ties, and spreads
- * the servers of this datacenter over those of the other. */
-static uint64_t directory_rank(const struct directory *directory, const struct wan_member *member)
+/* Spreads the servers of this datacenter over those of the other. */
+static uint64_t directory_spread(const struct directory *directory, const struct wan_member *member)
 {
     const uint64_t own = hash64(HASH64_INIT, slice_str(directory->self.server.node_id));
-    const uint64_t spread = hash64_mix(hash64(own, slice_str(member->server.name))) >> 3;
-    return (uint64_t)member->has_leader << 63 | (uint64_t)member->is_leader << 62 |
-           (uint64_t)(member->generation != 0) << 61 | spread;
+    return hash64_mix(hash64(own, slice_str(member->server.name)));
+}
+
+/* Returns true if @a is a better target than @b. */
+static bool directory_prefers(const struct directory *directory,
+                              const struct wan_member *a,
+                              const struct wan_member *b)
+{
+    if (a->has_leader != b->has_leader) {
+        return a->has_leader;
+    }
+    /* A follower needs another round trip for each write and consistent read. */
+    if (a->is_leader != b->is_leader) {
+        return a->is_leader;
+    }
+    if ((a->stale_index != 0) != (b->stale_index != 0)) {
+        return a->stale_index != 0;
+    }
+    /* With a leader, the indexes rise all the time, and each heartbeat would move the tunnels. */
+    if (!a->has_leader && a->stale_index != b->stale_index) {
+        return a->stale_index > b->stale_index;
+    }
+    if ((a->generation != 0) != (b->generation != 0)) {
+        return a->generation != 0;
+    }
+    return directory_spread(directory, a) > directory_spread(directory, b);
 }
 
 static void directory_choose_among(struct directory *directory, size_t first, size_t end)
@@ -531,7 +553,7 @@ static void directory_choose_among(struct directory *directory, size_t first, si
     for (size_t i = first; i < end; i++) {
         struct wan_member *member = directory->members.items[i];
         if (wan_member_is_usable(member) &&
-            (best == NULL || directory_rank(directory, member) > directory_rank(directory, best))) {
+            (best == NULL || directory_prefers(directory, member, best))) {
             best = member;
         }
     }

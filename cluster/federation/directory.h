@@ -34,6 +34,7 @@ struct wan_member {
     bool alive;
     bool has_leader;
     bool is_leader;
+    uint64_t stale_index; /* see struct wan_status */
     bool removed;        /* the owner must close the link, and call directory_sweep() */
     uint64_t generation; /* not 0: the tunnels to its datacenter lead to this server */
     struct errmsg why;   /* the last failure */

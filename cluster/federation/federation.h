@@ -39,7 +39,8 @@ struct federation_state {
     struct reg *store;
     struct reg_reader *reader;
     struct reg_proposer *proposer;
-    struct shared_barrier *barrier;
+    struct reg_read_barrier *read_barrier;
+    struct shared_barrier *barrier; /* for default reads */
     struct queue *replies;
 };
 

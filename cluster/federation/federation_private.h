@@ -95,6 +95,7 @@ struct federation {
     bool has_cluster;
     bool has_leader;
     bool is_leader;
+    bool is_stopping;
     struct buf cluster_names;                   /* as in struct wan_status */
     struct buf servers;                         /* likewise */
     struct buf removals;                        /* likewise */

@@ -105,7 +105,8 @@ void federation_refresh(struct federation *federation)
     for (unsigned i = 0; i < view.n; i++) {
         if (view.servers[i].self) {
             /* The other datacenters then move their tunnels before this server stops. */
-            federation->has_leader &= !view.servers[i].stopping;
+            federation->is_stopping = view.servers[i].stopping;
+            federation->has_leader &= !federation->is_stopping;
             federation->is_leader = federation->has_leader && view.servers[i].leader;
         }
     }

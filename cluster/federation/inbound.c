@@ -131,6 +131,21 @@ static void inbound_on_hello(struct inbound *inbound, struct slice payload)
     }
 }
 
+static bool inbound_has_caught_up(const struct federation *federation)
+{
+    struct reg_read_barrier *barrier = federation->options.state.read_barrier;
+    return barrier->filled(barrier);
+}
+
+static uint64_t inbound_stale_index(const struct federation *federation)
+{
+    struct reg *store = federation->options.state.store;
+    const bool serves = inbound_has_caught_up(federation) && !federation->is_stopping;
+    return serves && reg_feature_version(store) >= FEATURE_WAN_STALE_INDEX
+               ? reg_published_index(store)
+               : 0;
+}
+
 /* The lists are also repeated now and then, because the peer removes a server only while it is not
  * alive. */
 static void inbound_on_heartbeat(struct inbound *inbound)
@@ -138,7 +153,8 @@ static void inbound_on_heartbeat(struct inbound *inbound)
     enum { REPEAT_LISTS_EVERY = 10 };
     const struct federation *federation = inbound->federation;
     struct wan_status status = {.has_leader = federation->has_leader,
-                                .is_leader = federation->is_leader};
+                                .is_leader = federation->is_leader,
+                                .stale_index = inbound_stale_index(federation)};
     struct buf payload = BUF_INIT;
     if (directory_has_namesake(&federation->directory, &inbound->hello)) {
         inbound_close(inbound); /* a report has refuted its claim; the next HELLO gets the reason */
@@ -174,6 +190,10 @@ static int inbound_respond_fallback(const struct inbound *inbound, const struct 
     struct buf body = BUF_INIT;
     if (fallback_request_decode(call->body, &request) != 0) {
         return E_PROTO;
+    }
+    if (!inbound_has_caught_up(inbound->federation)) {
+        const struct slice why = SLICE_LIT("the server has not caught up since its start");
+        return wan_respond(inbound->conn, &(struct agent_response){call->id, E_BUSY, why});
     }
     reg_reader_sync(options->state.reader);
     const int status = fallback_respond(options->state.reader, options->state.tokens,

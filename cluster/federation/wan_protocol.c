@@ -118,8 +118,9 @@ CODEC(wan_status,
       BYTES(servers),
       FIELD(wan_replication, acl_replication),
       OPTIONAL(true, BOOL(is_leader)),
-      OPTIONAL(m->removals.len + m->identities.len > 0, BYTES(removals)),
-      OPTIONAL(m->identities.len > 0, BYTES(identities)),
+      OPTIONAL(m->removals.len + m->identities.len > 0 || m->stale_index != 0, BYTES(removals)),
+      OPTIONAL(m->identities.len > 0 || m->stale_index != 0, BYTES(identities)),
+      OPTIONAL(m->stale_index != 0, U64(stale_index)),
       CHECK(wan_status_has_valid_lists(m)));
 
 int wan_respond(struct cluster_conn *conn, const struct agent_response *response)

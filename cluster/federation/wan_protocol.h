@@ -34,9 +34,12 @@ struct wan_status {
     bool has_lists;
     struct slice cluster_names; /* the servers of the sender's datacenter, by buf_put_bytes() */
     struct slice servers;       /* those that the sender reaches, by wan_server_encode() */
-    /* The last two fields are omitted if they are empty: */
+    /* These three fields are omitted from the end while they are empty: */
     struct slice removals;   /* by wan_removals_encode() */
     struct slice identities; /* the servers with a confirmed cluster ID, by wan_hello_encode() */
+    /* The index of the state that stale reads get. It is 0 if the sender has not caught up since
+     * its start, is stopping, or lacks FEATURE_WAN_STALE_INDEX. */
+    uint64_t stale_index;
     struct reg_acl_replication acl_replication; /* `running` only if the sender replicates */
 };
 void wan_status_encode(struct buf *out, const struct wan_status *message);

@@ -257,6 +257,7 @@ static bool listener_create_federation(struct agent_listener *listener)
                   .store = options->store,
                   .reader = listener->reader,
                   .proposer = options->proposer,
+                  .read_barrier = options->read_barrier,
                   .barrier = &listener->default_barrier,
                   .replies = &listener->replies},
         .loop = &listener->thread.loop,

@@ -114,6 +114,47 @@ static void test_tunnels_move_to_a_reachable_leader(void **state)
     assert_ptr_equal(directory_target(&directory, "dc2"), first);
 }
 
+static void test_tunnels_lead_to_the_newest_data_only_without_a_leader(void **state)
+{
+    (void)state;
+    static const struct {
+        struct wan_status current, other;
+        bool moves;
+    } cases[] = {
+        {{.stale_index = 5}, {.stale_index = 6}, true},
+        {{.stale_index = 6}, {.stale_index = 5}, false},
+        {{.stale_index = 6}, {.stale_index = 6}, false},
+        {{.stale_index = 0}, {.stale_index = 1}, true},
+        {{.stale_index = 6}, {.has_leader = true}, true},
+        {{.has_leader = true}, {.has_leader = true, .stale_index = 6}, true},
+        {{.has_leader = true, .stale_index = 5}, {.has_leader = true, .stale_index = 6}, false},
+    };
+    struct wan_member *current = connect_to("dc2", "a", 1);
+    struct wan_member *other = connect_to("dc2", "b", 1);
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        other->alive = false;
+        directory_choose_targets(&directory);
+        directory_hear(&directory, current, &cases[i].current, 1);
+        directory_hear(&directory, other, &cases[i].other, 1);
+        directory_choose_targets(&directory);
+        if (directory_target(&directory, "dc2") != (cases[i].moves ? other : current)) {
+            fail_msg("case %zu has the wrong target", i);
+        }
+    }
+}
+
+static void test_a_heartbeat_has_its_index_after_empty_lists(void **state)
+{
+    (void)state;
+    struct buf payload = BUF_INIT;
+    struct wan_status status;
+    wan_status_encode(&payload, &(struct wan_status){.stale_index = 7});
+    assert_int_equal(wan_status_decode(buf_slice(&payload), &status), 0);
+    assert_int_equal(status.stale_index, 7);
+    assert_int_equal(status.removals.len + status.identities.len, 0);
+    buf_fini(&payload);
+}
+
 static void test_a_heartbeat_may_omit_the_leader_flag(void **state)
 {
     (void)state;
@@ -346,6 +387,8 @@ int main(void)
         TEST(test_datacenters_are_ordered_by_their_median_distance),
         TEST(test_tunnels_stay_with_a_follower_until_it_fails_or_loses_its_leader),
         TEST(test_tunnels_move_to_a_reachable_leader),
+        TEST(test_tunnels_lead_to_the_newest_data_only_without_a_leader),
+        TEST(test_a_heartbeat_has_its_index_after_empty_lists),
         TEST(test_a_heartbeat_may_omit_the_leader_flag),
         TEST(test_only_a_cluster_with_a_leader_removes_its_failed_servers),
         TEST(test_a_report_does_not_change_the_address_of_a_live_server),
