@@ -25,6 +25,7 @@
 #include "base/mailbox.h"
 #include "base/net/tcp_progress.h"
 #include "dns/forward/dns_frame.h"
+#include "registry/acl/acl_book.h"
 
 enum { ID_SIZE = 2, HEADER_SIZE = 12, ATTEMPTS_MAX = 2, REOPEN_DELAY_MS = 50 };
 enum { BACKLOG_MAX = 1024 * 1024 }; /* bytes that wait to be sent */
@@ -54,12 +55,13 @@ struct dns_forwarder {
     uv_timer_t timer;
     unsigned n_fetches;
     struct reg_tunnel_req request;
-    bool opening;              /* @request is in flight */
-    struct dns_tunnel *tunnel; /* may be NULL */
-    uint64_t generation;       /* of @tunnel */
-    unsigned token_version;    /* of the token that @tunnel has sent */
-    uint64_t lost_ms;          /* when a query first found the client agent without a server */
-    uint64_t lost_generation;  /* of the last tunnel before that loss */
+    bool opening;                           /* @request is in flight */
+    struct dns_tunnel *tunnel;              /* may be NULL */
+    uint64_t generation;                    /* of @tunnel */
+    unsigned token_version;                 /* at which @token_hash was last current */
+    unsigned char token_hash[REG_ACL_HASH]; /* of the token that @tunnel has sent */
+    uint64_t lost_ms;         /* when a query first found the client agent without a server */
+    uint64_t lost_generation; /* of the last tunnel before that loss */
     struct list queries;
     unsigned n_queries;
     uint16_t next_id;
@@ -152,7 +154,23 @@ static int forwarder_send_token(struct dns_forwarder *forwarder)
     char room[ACL_SECRET_MAX + 1];
     forwarder->token_version = forwarder_token_version(forwarder);
     const struct slice token = dns_forwarder_token(forwarder->acl, room);
+    acl_secret_hash(SLICE_LIT(""), token, forwarder->token_hash);
     return dns_tunnel_send(forwarder->tunnel, token, slice_of(NULL, 0));
+}
+
+/* Every reload raises the version of the tokens. A tunnel outlasts that unless its own token has
+ * changed, because a new handshake may fail. */
+static bool forwarder_token_has_changed(struct dns_forwarder *forwarder)
+{
+    char room[ACL_SECRET_MAX + 1];
+    unsigned char hash[REG_ACL_HASH];
+    const unsigned version = forwarder_token_version(forwarder);
+    if (version == forwarder->token_version) {
+        return false;
+    }
+    forwarder->token_version = version;
+    acl_secret_hash(SLICE_LIT(""), dns_forwarder_token(forwarder->acl, room), hash);
+    return memcmp(hash, forwarder->token_hash, sizeof hash) != 0;
 }
 
 static int forwarder_send_query(struct dns_forwarder *forwarder, struct dns_forward_wait *wait)
@@ -398,8 +416,7 @@ int dns_forwarder_send(struct dns_forwarder *forwarder,
     if (forwarder->n_queries == DNS_FORWARD_PENDING_MAX) {
         return E_FULL;
     }
-    if (generation != forwarder->generation ||
-        forwarder_token_version(forwarder) != forwarder->token_version) {
+    if (generation != forwarder->generation || forwarder_token_has_changed(forwarder)) {
         forwarder_drop_tunnel(forwarder);
     }
     forwarder_drop_stalled_tunnel(forwarder);

@@ -9,6 +9,7 @@ import dns.reversename
 import dns.rrset
 import pytest
 
+from tests.support.firewall import connections
 from tests.support.harness import until
 
 READ_ALL = 'service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }'
@@ -160,6 +161,23 @@ def test_forwarded_lookups_follow_tokens_and_changes(server, client_agent):
     assert hosts() == "23456"
     node.delete(f"/v1/acl/token/{token['AccessorID']}")
     assert hosts() == ""
+
+
+def test_reload_with_the_same_token_needs_no_new_connection(server, client_agent):
+    """A new handshake can fail, for example on a host whose clock is wrong."""
+    node = server(acl=True)
+    populate(node)
+    tokens = {"tokens": {"dns": node.create_token(READ_ALL)}}
+    agent = client_agent(node, acl=True, config={"acl": tokens, "serving_threads": 1})
+    port = node.server_address.rpartition(":")[2]
+
+    def forward():
+        assert lookup(agent, "nearby.query.consul")[1]
+        return set(connections(agent.process, port))
+
+    before = forward()
+    agent.reload()
+    assert before and before <= forward()
 
 
 def register_alias(node, service, query):
