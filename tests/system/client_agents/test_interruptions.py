@@ -436,11 +436,15 @@ def test_drain_that_cannot_be_saved_applies_and_is_saved_later(leader, agent):
 @pytest.mark.ci
 def test_deregistration_during_a_short_outage_is_not_final(network):
     leader = network.server()
-    agent = network.client_agent(leader)
+    agent, witness = network.client_agent(leader), network.client_agent(leader)
+    console = "/v1/health/service/console"
     for seconds in 0, 0.3, 1, 2:
         populate(agent)
+        assert witness.get(console)
         network.cut(leader, agent)
         deregister_all(leader, agent)
+        # The server publishes changes in order, so the earlier ones have been sent and lost.
+        until("the last update", lambda: not witness.get(f"{console}?stale"))
         time.sleep(seconds)  # the connection outlasts the outage
         network.heal()
         assert_only_the_console_was_final(leader, agent)
