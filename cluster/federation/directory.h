@@ -35,9 +35,9 @@ struct wan_member {
     bool has_leader;
     bool is_leader;
     uint64_t stale_index; /* see struct wan_status */
-    bool removed;        /* the owner must close the link, and call directory_sweep() */
-    uint64_t generation; /* not 0: the tunnels to its datacenter lead to this server */
-    struct errmsg why;   /* the last failure */
+    bool removed;         /* the owner must close the link, and call directory_sweep() */
+    uint64_t generation;  /* not 0: the tunnels to its datacenter lead to this server */
+    struct errmsg why;    /* the last failure */
     uint64_t rtt_ns[WAN_RTT_SAMPLES];
     unsigned n_samples;
     /* For the owner: */
