@@ -4,7 +4,9 @@
 #include "base/version.h"
 #include "registry/cache/update.h"
 #include "registry/codec.h"
+#include "registry/command.h"
 #include "registry/feature.h"
+#include "registry/query/members.h"
 
 /* No error code is this large. The limit keeps a received number within an int. */
 enum { ERROR_CODE_MAX = 1000 };
@@ -99,6 +101,19 @@ ITEM_CODEC(agent_result,
            BOOL(changed),
            U64(index),
            BYTES(text));
+
+void agent_reservation_encode(struct buf *out, struct slice node)
+{
+    const struct reg_deregister command = {
+        .node = node, .check_id = SLICE_LIT(REG_SERF_HEALTH), .only_drain = true};
+    reg_command_deregister(out, &command);
+}
+
+bool agent_is_reservation(const struct reg_deregister *command)
+{
+    return command->only_drain && command->service_id.len == 0 &&
+           slice_is(command->check_id, REG_SERF_HEALTH);
+}
 
 bool agent_update_needs_receipt(const struct reg_update *update)
 {

@@ -194,6 +194,12 @@ void agent_command_encode(struct buf *out, const struct agent_command *message);
 /* Decodes the next command of @in. The caller stops when rd_left() is 0. */
 int agent_command_decode(struct rd *in, struct agent_command *message);
 
+struct reg_deregister;
+/* Encodes a command for @node that changes nothing, but uses up one index. It ends the drain
+ * `serfHealth`, which is never a drain. It requires FEATURE_RESERVED_INDEXES. */
+void agent_reservation_encode(struct buf *out, struct slice node);
+bool agent_is_reservation(const struct reg_deregister *command);
+
 struct agent_result {
     int status;        /* reg_proposal.status. E_UNKNOWN: the command may still be applied */
     int rejection;     /* 0, or why the command was rejected: E_DENIED, E_NOSPACE, E_INVAL, ... */

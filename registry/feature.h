@@ -134,6 +134,7 @@ enum {
     FEATURE_PROCESS_WARMUP = 15,      /* a new process of an instance starts its warm-up again */
     FEATURE_SNAPSHOT_AGENTS = 15,     /* snapshot agents store reports in keys */
     FEATURE_WAN_STALE_INDEX = 15,     /* a WAN heartbeat says how current its server's store is */
+    FEATURE_RESERVED_INDEXES = 15,    /* the servers skip an index that a client agent has shown */
 
     FEATURE_VERSION = 15 /* of this program: the highest value above */
 };

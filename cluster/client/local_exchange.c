@@ -369,6 +369,29 @@ static void exchange_add_command(struct local_node *node,
     buf_fini(&encoded);
 }
 
+void local_exchange_reserve_index(struct local_node *node)
+{
+    if (reg_feature_version(node->options.store) >= FEATURE_RESERVED_INDEXES &&
+        node->n_unreserved_indexes < AGENT_COMMANDS_MAX) {
+        node->n_unreserved_indexes++;
+        node->options.wake(node->options.arg);
+    }
+}
+
+/* They must be the last commands of the call, because no entry reads their results. */
+static void exchange_add_reservations(struct local_node *node)
+{
+    struct local_call *call = &node->call;
+    for (; node->n_unreserved_indexes > 0 && call->commands < AGENT_COMMANDS_MAX;
+         node->n_unreserved_indexes--, call->commands++) {
+        struct buf encoded = BUF_INIT;
+        agent_reservation_encode(&encoded, node->options.node);
+        agent_command_encode(&call->body,
+                             &(struct agent_command){.command = local_buf_content(&encoded)});
+        buf_fini(&encoded);
+    }
+}
+
 static void exchange_start_call(struct local_node *node)
 {
     struct local_call *call = &node->call;
@@ -612,8 +635,10 @@ static void exchange_fill_call(struct local_node *node)
  */
 static bool exchange_send_queue(struct local_node *node)
 {
-    while (!node->call.active && !list_empty(&node->queue)) { /* a failed call delays its entries */
+    /* A failed call delays its entries, so the loop ends. */
+    while (!node->call.active && (!list_empty(&node->queue) || node->n_unreserved_indexes > 0)) {
         exchange_fill_call(node);
+        exchange_add_reservations(node);
         if (node->call.commands > 0) {
             exchange_start_call(node);
         }

@@ -207,7 +207,9 @@ uint64_t local_node_step(struct local_node *node, uint64_t now_ms)
     const uint64_t reply_ms = local_requests_step(node);
     const uint64_t write_ms = local_journal_deadline(node);
     if (node->adopted_index != 0) {
-        reg_cache_announce_local(node->options.store, node->adopted_index);
+        if (reg_cache_announce_local(node->options.store, node->adopted_index)) {
+            local_exchange_reserve_index(node);
+        }
         node->adopted_index = 0;
     }
     reg_reader_sync(node->reader); /* discards the notifications of our own commits */

@@ -103,6 +103,7 @@ struct local_node {
     bool stopping;
     /* The oldest change of the catalog that the cache has adopted since the last step, or 0. */
     uint64_t adopted_index;
+    unsigned n_unreserved_indexes; /* see local_exchange_reserve_index() */
 
     struct local_journal journal;
     struct list requests; /* oldest first */
@@ -255,6 +256,10 @@ struct slice local_exchange_token(const struct local_node *node,
 /* Compares the queued entries and starts a call. Returns the time of the next retry, or
  * UINT64_MAX. */
 uint64_t local_exchange_step(struct local_node *node);
+/* Makes the servers use up one index, after the cache has shown one of its own. Otherwise the next
+ * change of the service could get that index, and a blocking query would miss the change after a
+ * restart of the agent, or at another node. A failed call is not repeated. */
+void local_exchange_reserve_index(struct local_node *node);
 /* Treats the call in flight as one with an unknown outcome, and ignores its response. */
 void local_exchange_abandon(struct local_node *node);
 

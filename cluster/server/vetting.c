@@ -441,6 +441,10 @@ static int vet_deregister(struct vetting *v, const struct reg_deregister *c)
         (c->only_drain && reg_feature_version(v->context->store) < FEATURE_DRAIN_YIELDS)) {
         return vet_forbid(v, "send a deregistration with a condition");
     }
+    if (agent_is_reservation(c)) {
+        agent_reservation_encode(v->out, v->context->node);
+        return 0;
+    }
     if (!vet_find_origin(v->context, c->service_id, c->check_id, &origin)) {
         return 0;
     }

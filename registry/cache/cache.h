@@ -28,8 +28,9 @@ void reg_cache_apply_local(struct reg *r, struct slice command, struct reg_resul
 /* Gives a local service or check the indexes of the servers' record @item, as an update does. */
 void reg_cache_adopt_indexes(struct reg *r, const struct reg_update_item *item);
 /* Call it after local commands have adopted the catalog's changes from @index on. It advances the
- * index of each changed service whose update has already arrived, and commits. */
-void reg_cache_announce_local(struct reg *r, uint64_t index);
+ * index of each changed service whose update has already arrived, and commits. It returns true
+ * if it has advanced an index, which the servers may then not have used yet. */
+bool reg_cache_announce_local(struct reg *r, uint64_t index);
 /* Replaces the servers' indexes in a local check by local ones, which only local commands change.
  * REG_CMD_CHECK_STATUS identifies a check by its local create_index. Other checks are unchanged. */
 void reg_cache_use_local_indexes(struct reg_check *check);

@@ -231,19 +231,22 @@ static void cache_name_announce(struct reg *r, struct cache_name *name)
     cache_name_store(r, name);
 }
 
-void reg_cache_announce_local(struct reg *r, uint64_t index)
+bool reg_cache_announce_local(struct reg *r, uint64_t index)
 {
     struct buf rows = BUF_INIT;
+    bool has_advanced = false;
     cache_begin(r);
     cache_names_copy(r->tx, &rows);
     for (struct rd in = rd_of(buf_slice(&rows)); rd_left(&in) > 0;) {
         struct cache_name name = cache_name_decode(rd_bytes(&in));
         if (name.unconfirmed && name.index >= index) {
             cache_name_announce(r, &name);
+            has_advanced = true;
         }
     }
     buf_fini(&rows);
     reg_commit(r);
+    return has_advanced;
 }
 
 bool cache_name_has_index(struct reg *r, const struct reg_update *update)

@@ -362,3 +362,26 @@ def test_blocking_query_sees_an_adopted_change(server, client_agent):
             until("equal responses", lambda: agent.get(url) == node.get(url))
             indexes = {each.request("GET", url).headers["X-Consul-Index"] for each in (agent, node)}
             assert len(indexes) == 1
+
+
+def test_later_change_never_gets_an_index_that_the_agent_has_shown(server, client_agent):
+    """A restart would otherwise show the same index for two states."""
+    node = server()
+    agent = client_agent(node)
+    agent.put("/v1/agent/service/register", {"Name": "web"})
+    until("the instance", lambda: node.get(WEB) and agent.get(WEB))
+
+    def index(source, path=WEB):
+        return int(source.request("GET", path).headers["X-Consul-Index"])
+
+    node.put("/v1/catalog/deregister", {"Node": agent.name, "ServiceID": "web"})
+    until("an index of the agent's own", lambda: index(agent) > index(node))
+    shown = index(agent)
+    # The timeout ends before a periodic write can use the index.
+    until("its reservation", lambda: index(node, "/v1/snapshot") >= shown, timeout_s=30)
+    assert node.get(f"/v1/health/node/{agent.name}")[0]["CheckID"] == "serfHealth"
+    agent.kill()
+    register(node, "other")
+    agent.start()
+    response = agent.request("GET", f"{WEB}?index={shown}")
+    assert len(response.json()) == 1 and int(response.headers["X-Consul-Index"]) > shown
