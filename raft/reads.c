@@ -20,6 +20,8 @@
 /* The lease ends 0.8 election timeouts after a majority was heard, which is before another server
  * could have won an election. */
 enum { LEASE_TENTHS = 8, RETRY_MS = 20 };
+/* The election of a voter with newer data can fail for ever, for example in a partial partition. */
+enum { NEWER_LEADER_WAIT_MS = 30000 };
 
 struct read_wait {
     struct list link;
@@ -226,8 +228,10 @@ static void reads_track_filled(struct repl *repl)
     /* A new leader's store can lack entries of earlier terms, for example after a crash. */
     const bool cannot_commit =
         leader == 0 || (core_leads(repl) && repl->raft.commit_index < repl->guard.barrier.index);
-    bool alone = cannot_commit && reads->old_ms != 0 && core_now_ms(repl) >= reads->old_ms &&
-                 !voting_expects_newer_leader(repl);
+    const uint64_t now_ms = core_now_ms(repl);
+    const bool alone =
+        cannot_commit && reads->old_ms != 0 && now_ms >= reads->old_ms &&
+        (now_ms >= reads->old_ms + NEWER_LEADER_WAIT_MS || !voting_expects_newer_leader(repl));
     if (status_leads_with_store(repl) || caught_up || alone) {
         atomic_store_explicit(&reads->filled, true, memory_order_release);
     }

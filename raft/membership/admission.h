@@ -69,8 +69,8 @@ void admission_on_transfer(struct repl *repl, uint64_t from, uint64_t index, uin
 /* Withholds a vote for a candidate that lacks newer data. Returns true if libraft may receive
  * @message. */
 bool voting_accepts(struct repl *repl, struct raft_message *message);
-/* Returns true if a quorum is reachable, and one of its voters has committed entries that this
- * server lacks. */
+/* Returns true if this voter reaches a quorum, and one of those voters has committed entries that
+ * this one lacks. */
 bool voting_expects_newer_leader(const struct repl *repl);
 /* Returns the server whose committed entries keep this one from becoming leader, or NULL. With a
  * server, @text receives a sentence that names it. */

@@ -88,27 +88,24 @@ bool voting_accepts(struct repl *repl, struct raft_message *message)
            voting_judge(repl, candidate, &newest) == ELECTION_ALLOWED || election_withhold(message);
 }
 
-static bool voting_is_reachable(const struct peer *peer)
-{
-    return peer != NULL && peer->state == PEER_ALIVE && !peer->refuses;
-}
-
 bool voting_expects_newer_leader(const struct repl *repl)
 {
-    const struct peer *newest = repl->peers != NULL ? voting_find_newer(repl) : NULL;
-    if (!voting_is_reachable(newest)) {
-        return false;
-    }
+    const struct peer_report *own = &repl->admission.own;
+    const struct peer_report *reports[FOLLOWERS_MAX];
+    struct election_view view = {.own = own, .others = reports};
     uint64_t voters[FOLLOWERS_MAX];
-    const unsigned n = core_voters(repl, voters);
-    unsigned n_reachable = 0;
-    bool newest_votes = false;
-    for (unsigned i = 0; i < n; i++) {
-        n_reachable += voters[i] == repl->options.id ||
-                       voting_is_reachable(peers_find(repl->peers, voters[i]));
-        newest_votes |= voters[i] == newest->raft_id;
+    const unsigned n_voters = repl->peers != NULL ? core_voters(repl, voters) : 0;
+    for (unsigned i = 0; i < n_voters; i++) {
+        const struct peer *peer = peers_find(repl->peers, voters[i]);
+        const struct peer_report *report = admission_report(repl, peer);
+        if (report != NULL && peer->state == PEER_ALIVE && !peer->refuses) {
+            reports[view.n++] = report;
+        }
     }
-    return newest_votes && 2 * n_reachable > n;
+    const struct election_verdict verdict =
+        election_judge(&view, (struct election_candidate){.last = election_last_entry(own)});
+    return 2 * (view.n + 1) > n_voters && verdict.obstacle == ELECTION_LACKS_COMMITTED &&
+           verdict.newest != own;
 }
 
 const struct peer *admission_describe_wait(const struct repl *repl, char *text, size_t size)

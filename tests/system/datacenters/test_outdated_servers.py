@@ -60,6 +60,25 @@ def test_restored_servers_wait_for_the_election_of_newer_data(server, cluster):
     until("the new instance", is_current_everywhere)
 
 
+@pytest.mark.long
+def test_server_uses_its_older_data_if_the_election_never_succeeds(network):
+    servers = current, between, beyond, *lost = network.cluster(5, config=settings("dc2", **CONFIG))
+    register(current, "web", OLD[0])
+    wait_stored(servers, OLD)
+    between.stop()
+    beyond.stop()
+    until("a leader", lambda: current.request("PUT", "/v1/kv/a").status == 200)
+    register(current, "web", NEW[1])
+    wait_stored([current], NEW)
+    kill(current, *lost)
+    network.cut(current, beyond)
+    start(current, between, beyond)
+    between.wait_logged("Not becoming leader", current.name)
+    wait_stored([beyond], OLD)  # it reaches no quorum
+    assert lookup(between, WEB) == ("REFUSED", [])
+    wait_stored([between], OLD)
+
+
 def test_lookups_leave_a_server_with_older_data(network):
     first = network.server(config=settings("dc1"))
     second = network.cluster(config=settings("dc2", first, **CONFIG))
