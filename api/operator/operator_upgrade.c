@@ -59,7 +59,7 @@ static const struct {
     {FEATURE_PROCESS_WARMUP, "Warm-up for a new process that takes over a passing instance"},
     {FEATURE_SNAPSHOT_AGENTS, "Status reports of snapshot agents"},
     {FEATURE_WAN_STALE_INDEX, "Lookups that use the newest data of a datacenter without a leader"},
-    {FEATURE_RESERVED_INDEXES, "Blocking queries that miss no change while their agent restarts"},
+    {FEATURE_RESERVED_INDEXES, "Indexes of client agents that stay valid after their restart"},
 };
 
 /* Returns the release whose feature version is @version, or "". */

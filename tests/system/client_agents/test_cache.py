@@ -381,6 +381,7 @@ def test_later_change_never_gets_an_index_that_the_agent_has_shown(server, clien
     until("its reservation", lambda: index(node, "/v1/snapshot") >= shown, timeout_s=30)
     assert node.get(f"/v1/health/node/{agent.name}")[0]["CheckID"] == "serfHealth"
     agent.kill()
+    (agent.data_dir / "local-state.bin").unlink()  # it may not have saved the removal yet
     register(node, "other")
     agent.start()
     response = agent.request("GET", f"{WEB}?index={shown}")
