@@ -4,7 +4,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from tests.system.chaos.soak.lifecycle import steps
-from tests.system.chaos.soak.lifecycle.applications import INTERVAL_S, TIMEOUT_S
+from tests.system.chaos.soak.lifecycle.applications import INTERVAL_S, TIMEOUT_S, SelfRegistering
 from tests.system.chaos.soak.lifecycle.pairs import feature
 from tests.system.chaos.soak.lifecycle.steps import PROBE_S, WRITE_S
 from tests.system.chaos.soak.lifecycle.truth import Omission
@@ -32,6 +32,10 @@ def maintenance(run, service):
         else:
             steps.operate(run, "maint", "-enable", f"-service={target.id}")
     yield
+    # A program that stops during maintenance stays registered (docs/guides/run.md).
+    has_stopped = all(each.id != target.id for each in run.world.instances)
+    if has_stopped and isinstance(target, SelfRegistering):
+        succeed(servers, "PUT", "/v1/x/deregister", body, statuses=(200, 404))
     with run.omitting(WRITE_S, end=[omission]):
         ending = body | {"Enable": False, "Period": "all"}
         succeed(servers, "PUT", "/v1/x/maintenance", ending, statuses=(200, 404))
