@@ -328,6 +328,10 @@ def test_instance_outlasts_its_server_when_all_share_its_address(cluster, start)
     wait_listed(servers[0])
     first = next(s for s in servers if s.name == instances(servers[0])[0]["Node"]["Node"])
     other = next(s for s in servers if s is not first)
+    # The registration needs a leader, and a slow election can outlast the first entry.
+    if servers.leader() is first:
+        first.call("POST", "/v1/operator/raft/transfer-leader")
+        until("another leader", lambda: servers.leader() is not first)
     first.kill()
 
     def has_failed():
