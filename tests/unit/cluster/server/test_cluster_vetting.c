@@ -254,6 +254,22 @@ static void an_agent_cannot_remove_a_node_or_its_health(void **state)
     assert_int_equal(vetted.len, 0);
 }
 
+static void a_reservation_needs_no_token_and_changes_nothing(void **state)
+{
+    (void)state;
+    struct buf command = BUF_INIT;
+    enable_acls();
+    agent_reservation_encode(&command, SLICE_LIT("other"));
+    assert_int_equal(vet(&command, ""), E_DENIED);
+    agent_reservation_encode(&command, SLICE_LIT("host"));
+    assert_int_equal(vet(&command, ""), 0);
+    const uint64_t before = reg_published_index(store.reg);
+    const struct reg_result result = test_store_apply(&store, &vetted, 0);
+    assert_int_equal(result.status, 0);
+    assert_false(result.changed);
+    assert_true(result.index > before);
+}
+
 static void a_result_needs_a_check_of_the_agent_and_is_truncated(void **state)
 {
     (void)state;
@@ -325,6 +341,7 @@ int main(void)
         TEST(a_registration_needs_its_own_token),
         TEST(an_agent_removes_its_entries_after_their_token_is_deleted),
         TEST(an_agent_cannot_remove_a_node_or_its_health),
+        TEST(a_reservation_needs_no_token_and_changes_nothing),
         TEST(a_result_needs_a_check_of_the_agent_and_is_truncated),
         TEST(an_agent_sets_only_its_own_coordinate),
         cmocka_unit_test(a_refused_hello_names_the_setting),
