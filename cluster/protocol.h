@@ -195,8 +195,9 @@ void agent_command_encode(struct buf *out, const struct agent_command *message);
 int agent_command_decode(struct rd *in, struct agent_command *message);
 
 struct reg_deregister;
-/* Encodes a command for @node that changes nothing, but uses up one index. It ends the drain
- * `serfHealth`, which is never a drain. It requires FEATURE_RESERVED_INDEXES. */
+/* Encodes a command for @node that changes nothing, but uses up one index. The command removes
+ * the check `serfHealth` only if that is a drain, which it never is. It requires
+ * FEATURE_RESERVED_INDEXES. */
 void agent_reservation_encode(struct buf *out, struct slice node);
 bool agent_is_reservation(const struct reg_deregister *command);
 

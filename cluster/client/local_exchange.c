@@ -378,7 +378,7 @@ void local_exchange_reserve_index(struct local_node *node)
     }
 }
 
-/* They must be the last commands of the call, because no entry reads their results. */
+/* Adds the reservations to the call. They come last, because no entry reads their results. */
 static void exchange_add_reservations(struct local_node *node)
 {
     struct local_call *call = &node->call;

@@ -104,8 +104,8 @@ void federation_refresh(struct federation *federation)
     federation->directory.now_ms = (uint64_t)(clock_wall_ns() / 1000000);
     for (unsigned i = 0; i < view.n; i++) {
         if (view.servers[i].self) {
-            /* The other datacenters then move their tunnels before this server stops. */
             federation->is_stopping = view.servers[i].stopping;
+            /* The other datacenters then move their tunnels before this server stops. */
             federation->has_leader &= !federation->is_stopping;
             federation->is_leader = federation->has_leader && view.servers[i].leader;
         }
