@@ -137,7 +137,8 @@ static void cache_hand_over_check(const struct cache_drop *drop, struct record_k
 /* ---- updates ---- */
 
 /* Appends the keys of the stored checks of each instance that @update adds to a service. Such an
- * update has all checks of the instance, and the previous service no longer lists them. */
+ * update has all checks of the instance, and the previous service no longer lists them. It also
+ * appends the maintenance that the cache may have kept for a local instance. */
 static void cache_list_adopted_checks(struct reg *r,
                                       const struct reg_update *update,
                                       struct buf *keys)
@@ -147,8 +148,13 @@ static void cache_list_adopted_checks(struct reg *r,
     struct reg_service stored;
     for (struct rd in = rd_of(update->items); reg_update_next(&in, &item);) {
         const struct reg_service *instance = &item.service;
-        if (item.type != REG_ITEM_SERVICE || item.removed ||
-            cache_is_owned(r, instance->node, instance->origin)) {
+        if (item.type != REG_ITEM_SERVICE || item.removed) {
+            continue;
+        }
+        if (cache_is_local_node(r, instance->node)) {
+            cache_list_maintenance(r, update, instance, keys);
+        }
+        if (cache_is_owned(r, instance->node, instance->origin)) {
             continue;
         }
         if (!rows_find_service(r, instance->node, instance->id, &stored) ||
@@ -206,7 +212,8 @@ static void cache_apply_inventory(struct reg *r, struct slice body)
     rows_instance_check_ids(r, inventory.node, slice_of(NULL, 0), &ids);
     for (struct rd in = rd_of(buf_slice(&ids)); rd_left(&in) > 0;) {
         const struct slice id = rd_bytes(&in);
-        if (!reg_list_has(inventory.check_ids, id, false)) {
+        const bool is_kept = !inventory.exists && cache_is_local_maintenance(r, inventory.node, id);
+        if (!is_kept && !reg_list_has(inventory.check_ids, id, false)) {
             cache_remove_check(r, inventory.node, id);
         }
     }
@@ -321,6 +328,7 @@ int cache_catalog_apply(struct reg *r,
     struct reg_update_item item;
     cache_list_missing(r, update, &removed);
     cache_list_removed(update, &removed);
+    cache_spare_maintenance(r, &removed);
     if (!buf_ok(&removed)) {
         buf_fini(&removed);
         return E_NOMEM;

@@ -74,6 +74,19 @@ void cache_catalog_drop(struct reg *r,
                         reg_cache_name_fn *resubscribe,
                         void *arg);
 
+/* ---- cache_maintenance.c: the servers' maintenance checks on the local node ---- */
+
+bool cache_is_local_maintenance(struct reg *r, struct slice node, struct slice check_id);
+/* Takes each maintenance check out of the keys @removed if they also have its node or instance,
+ * which the cache keeps. It sets @removed->failed if memory is exhausted. */
+void cache_spare_maintenance(struct reg *r, struct buf *removed);
+/* Appends the keys of the stored maintenance checks of the local @instance, if @update has all of
+ * its checks. @instance is an item of @update, which has not been stored yet. */
+void cache_list_maintenance(struct reg *r,
+                            const struct reg_update *update,
+                            const struct reg_service *instance,
+                            struct buf *keys);
+
 /* ---- cache_split.c: the split for lookups of a service ---- */
 
 /* Stores or removes the split as the update of a service says. Returns true if it has changed. */

@@ -122,7 +122,8 @@ static void export_instance(struct reading *reading, const struct reg_service *s
 }
 
 /* An inventory is sent after any change of the node's checks, also if a check was added and removed
- * between two readings. It is not part of the hash, which would change too often. */
+ * between two readings, and when the node returns. It is not part of the hash, which would change
+ * too often. */
 static void export_inventory(struct reading *reading, const struct reg_inventory *inventory)
 {
     buf_reset(&reading->scratch);
@@ -131,7 +132,8 @@ static void export_inventory(struct reading *reading, const struct reg_inventory
     const struct reg_update_item item = {
         .type = REG_ITEM_OTHER, .extra = {REG_EXTRA_INVENTORY, buf_slice(&reading->scratch)}};
     const struct record_key key = {.type = REG_ITEM_OTHER, .node = inventory->node};
-    const uint64_t version = reg_index(reading->rd, REG_W_NODE_CHECKS, inventory->node);
+    const uint64_t version = export_combine(
+        reg_index(reading->rd, REG_W_NODE_CHECKS, inventory->node), inventory->exists);
     (void)export_emit(reading, &item, record_key_hash(key), version); /* a repeat is harmless */
 }
 

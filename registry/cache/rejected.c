@@ -2,6 +2,7 @@
 #include "registry/cache/rejected.h"
 
 #include "registry/cache/cache_private.h"
+#include "registry/catalog/maintenance.h"
 #include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 #include "registry/core/reader_state.h"
@@ -111,8 +112,13 @@ bool cache_lookup_check(struct reg_reader *rd, const struct reg_check *check)
                                   .origin = check->origin};
     struct slice record;
     struct key key;
-    if (!reg_origin_is_agent(check->origin) || !cache_is_local_node(rd->reg, check->node)) {
+    if (!cache_is_local_node(rd->reg, check->node)) {
         return true;
+    }
+    if (!reg_origin_is_agent(check->origin)) { /* see cache_maintenance.c */
+        return !reg_is_maintenance(check) ||
+               !tx_get(rd->tx, T_META, rejected_key(&key, true, check->service_id), &record) ||
+               record.len > 0;
     }
     const bool is_unpublished =
         tx_get(rd->tx, T_META, rejected_key(&key, false, check->check_id), &record) &&

@@ -465,6 +465,38 @@ def test_deregistration_before_the_node_fails_is_not_final(network):
     assert_only_the_console_was_final(leader, agent)
 
 
+@pytest.mark.ci
+@pytest.mark.parametrize("removed", ["instance", "node"])
+def test_drained_instance_is_never_healthy_while_its_agent_registers_it_again(network, removed):
+    leader = network.server()
+    agent = network.client_agent(leader)
+    node = {"Node": agent.name}
+
+    def is_healthy():
+        listed = agent.get("/v1/health/service/web?passing&stale")
+        return bool(listed) or agent.request("GET", "/v1/agent/health/service/id/web").status == 200
+
+    def has_returned():
+        assert not is_healthy()
+        return "web" in services(leader, agent)
+
+    register(agent, "web")
+    wait_synced(agent)
+    assert is_healthy()
+    leader.put("/v1/x/maintenance", {**node, "Service": "web", "Enable": True})
+    until("the maintenance", lambda: not is_healthy())
+    network.cut(leader, agent)
+    wait_connected(agent, False)
+    selection = {**node, "ServiceID": "web"} if removed == "instance" else node
+    leader.put("/v1/catalog/deregister", selection)
+    network.heal()
+    until("the instance", has_returned, interval_s=0)
+    wait_synced(agent)
+    assert drained(leader, agent) == ["web"] and not is_healthy()
+    leader.put("/v1/x/maintenance", {**node, "Service": "web", "Enable": False})
+    until("the end of the maintenance", is_healthy)
+
+
 @pytest.mark.long
 def test_first_failure_after_a_reboot_replaces_the_placeholder(leader, agent, clocks):
     start(agent)
