@@ -8,7 +8,8 @@
  *
  * A record can leave a service and still exist, for example when an instance is renamed. Step 2
  * therefore removes a record only while its stored version belongs to the service. If another name
- * keeps a check that has left, that name is subscribed again. */
+ * keeps a check that has left, that name is subscribed again. Step 2 also leaves the maintenance
+ * that cache_maintenance.c retains. */
 #include "base/hash_map.h"
 #include "registry/cache/cache_private.h"
 #include "registry/cache/record_key.h"
@@ -328,7 +329,7 @@ int cache_catalog_apply(struct reg *r,
     struct reg_update_item item;
     cache_list_missing(r, update, &removed);
     cache_list_removed(update, &removed);
-    cache_spare_maintenance(r, &removed);
+    cache_retain_maintenance(r, &removed);
     if (!buf_ok(&removed)) {
         buf_fini(&removed);
         return E_NOMEM;

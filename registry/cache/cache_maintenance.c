@@ -27,7 +27,9 @@ bool cache_is_local_maintenance(struct reg *r, struct slice node, struct slice c
 
 /* Returns true if @key is a maintenance check whose node or instance stays in the cache, although
  * the set @removed has it. */
-static bool cache_keeps_record(struct reg *r, struct record_key key, const struct hash_map *removed)
+static bool cache_retains_check(struct reg *r,
+                                struct record_key key,
+                                const struct hash_map *removed)
 {
     struct reg_check check;
     struct reg_service instance;
@@ -42,7 +44,7 @@ static bool cache_keeps_record(struct reg *r, struct record_key key, const struc
                         cache_is_owned(r, key.node, instance.origin)));
 }
 
-void cache_spare_maintenance(struct reg *r, struct buf *removed)
+void cache_retain_maintenance(struct reg *r, struct buf *removed)
 {
     struct hash_map owners = {0};
     struct buf remaining = BUF_INIT;
@@ -53,7 +55,7 @@ void cache_spare_maintenance(struct reg *r, struct buf *removed)
         }
     }
     for (struct rd in = rd_of(buf_slice(removed)); record_key_next(&in, &key);) {
-        if (!cache_keeps_record(r, key, &owners)) {
+        if (!cache_retains_check(r, key, &owners)) {
             record_key_append(&remaining, key);
         }
     }

@@ -77,9 +77,9 @@ void cache_catalog_drop(struct reg *r,
 /* ---- cache_maintenance.c: the servers' maintenance checks on the local node ---- */
 
 bool cache_is_local_maintenance(struct reg *r, struct slice node, struct slice check_id);
-/* Takes each maintenance check out of the keys @removed if they also have its node or instance,
- * which the cache keeps. It sets @removed->failed if memory is exhausted. */
-void cache_spare_maintenance(struct reg *r, struct buf *removed);
+/* Removes the key of a maintenance check from @removed if @removed also lists its node or instance,
+ * and the cache keeps that record. It sets @removed->failed if memory is exhausted. */
+void cache_retain_maintenance(struct reg *r, struct buf *removed);
 /* Appends the keys of the stored maintenance checks of the local @instance, if @update has all of
  * its checks. @instance is an item of @update, which has not been stored yet. */
 void cache_list_maintenance(struct reg *r,

@@ -115,7 +115,8 @@ bool cache_lookup_check(struct reg_reader *rd, const struct reg_check *check)
     if (!cache_is_local_node(rd->reg, check->node)) {
         return true;
     }
-    if (!reg_origin_is_agent(check->origin)) { /* see cache_maintenance.c */
+    if (!reg_origin_is_agent(check->origin)) {
+        /* Lookups omit a retained maintenance check together with its instance. */
         return !reg_is_maintenance(check) ||
                !tx_get(rd->tx, T_META, rejected_key(&key, true, check->service_id), &record) ||
                record.len > 0;
