@@ -139,6 +139,25 @@ void local_records_restore_period(struct local_node *node, const struct local_en
     }
 }
 
+void local_records_restore_checks(struct local_node *node, const struct local_entry *service)
+{
+    if (service->key.kind != LOCAL_SERVICE || service->remote.len == 0 ||
+        !local_origin_is_ours(local_entry_origin(service, service->remote))) {
+        return;
+    }
+    for (struct list *at = node->table.entries.next; at != &node->table.entries; at = at->next) {
+        const struct local_entry *entry = container_of(at, struct local_entry, link);
+        if (entry->key.kind != LOCAL_CHECK || entry->record.len > 0 || entry->remote.len == 0 ||
+            entry->pending) {
+            continue;
+        }
+        const struct reg_check remote = local_check_of(entry->remote);
+        if (remote.origin == REG_ORIGIN_CATALOG && slice_eq(remote.service_id, service->key.id)) {
+            records_adopt_indexes(node, entry);
+        }
+    }
+}
+
 static void records_note_adoption(struct local_node *node, const struct local_entry *entry)
 {
     const uint64_t known = entry->remote.len > 0
@@ -192,11 +211,15 @@ void local_records_show_hidden(struct local_node *node)
 
 void local_records_replace(struct local_node *node, struct local_entry *entry, struct slice record)
 {
+    const bool returns = entry->record.len == 0 && record.len > 0;
     if (!local_entry_set(&node->table, entry, record, local_slice(entry->token))) {
         /* The service of this check has been removed in the meantime. */
         (void)local_entry_set(&node->table, entry, slice_of(NULL, 0), local_slice(entry->token));
     }
     records_update_cache(node, entry);
+    if (returns) {
+        local_records_restore_checks(node, entry);
+    }
 }
 
 void local_records_recreate(struct local_node *node, struct local_entry *entry)

@@ -363,7 +363,13 @@ static int request_add_foreign_removal(struct local_node *node,
                        "added through the servers; try again later",
                        SLICE_ARGS(key.id));
     }
-    struct local_entry *entry = local_table_get(&node->table, key.kind, key.id);
+    struct local_entry *entry = local_table_find(&node->table, key.kind, key.id);
+    if (entry == NULL || entry->remote.len == 0) { /* see registry/cache/cache_maintenance.c */
+        return err_set(e, E_CONN,
+                       "Cannot remove \"%.*s\" until the agent has synchronized its registrations "
+                       "with the servers; try again later",
+                       SLICE_ARGS(key.id));
+    }
     change_add(request, entry, true);
     request->is_foreign = true;
     request->sequence = ++node->sequence;
@@ -490,10 +496,14 @@ static void request_apply(struct local_node *node, struct local_request *request
     struct reg_proposal *proposal = request->proposal;
     const size_t size_before = node->table.size;
     reg_cache_apply_local(node->options.store, buf_slice(&proposal->cmd), &proposal->result);
-    if (request->removes_check && proposal->result.status == 0) {
-        const struct local_change *change =
-            container_of(request->changes.next, struct local_change, in_request);
-        local_records_restore_period(node, change->entry);
+    if (proposal->result.status == 0 && !list_empty(&request->changes)) {
+        const struct local_entry *first =
+            container_of(request->changes.next, struct local_change, in_request)->entry;
+        if (request->removes_check) {
+            local_records_restore_period(node, first);
+        } else if (first->record.len == 0) { /* the command has registered it */
+            local_records_restore_checks(node, first);
+        }
     }
     request_share_token(node, request);
     reg_commit(node->options.store);

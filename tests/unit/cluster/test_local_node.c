@@ -361,6 +361,62 @@ static void lookups_get_an_instance_again_if_its_receipt_is_lost(void **state)
     assert_true(is_in_lookups("a"));
 }
 
+#define MAINTENANCE "_service_maintenance:a"
+
+static void register_drained_service(void)
+{
+    struct buf command = BUF_INIT;
+    const struct reg_check check = {.check_id = SLICE_LIT(MAINTENANCE),
+                                    .service_id = SLICE_LIT("a"),
+                                    .status = SLICE_LIT("critical"),
+                                    .origin = REG_ORIGIN_CATALOG};
+    register_service("a", 1);
+    reg_command_register(
+        &command,
+        &(struct reg_register){.node.name = slice_str(host.name), .checks = &check, .n_checks = 1});
+    assert_int_equal(catalog_apply(&catalog, &command).status, 0);
+    host_update(&host);
+    assert_int_equal(host_status(&host, &host.cache, MAINTENANCE), REG_CRITICAL);
+}
+
+static void an_instance_keeps_its_maintenance_if_its_deregistration_is_not_applied(void **state)
+{
+    (void)state;
+    const struct reg_deregister removal = {.node = SLICE_LIT("one"), .service_id = SLICE_LIT("a")};
+    const struct agent_result rejection = {.rejection = E_NOSPACE};
+    register_drained_service();
+    reg_command_deregister(&proposal.cmd, &removal);
+    propose("");
+    host_flush(&host);
+    agent_result_encode(&host.response, &rejection);
+    host_end_call(&host, 0);
+    assert_int_equal(finish(), E_NOSPACE);
+    assert_int_equal(host_status(&host, &host.cache, MAINTENANCE), REG_CRITICAL);
+
+    local_node_set_leader(host.node, false);
+    reg_command_deregister(&proposal.cmd, &removal);
+    propose("");
+    assert_int_equal(finish(), 0);
+    register_service("a", 1);
+    local_node_set_leader(host.node, true);
+    host_run(&host);
+    assert_int_equal(host_status(&host, &catalog.store, MAINTENANCE), REG_CRITICAL);
+    assert_int_equal(host_status(&host, &host.cache, MAINTENANCE), REG_CRITICAL);
+}
+
+static void retained_maintenance_cannot_be_removed(void **state)
+{
+    (void)state;
+    register_drained_service();
+    catalog_deregister(&host, "a", false);
+    host_update(&host);
+    reg_command_deregister(
+        &proposal.cmd,
+        &(struct reg_deregister){.node = SLICE_LIT("one"), .check_id = SLICE_LIT(MAINTENANCE)});
+    propose("");
+    assert_int_equal(finish(), E_CONN);
+}
+
 static void a_registration_does_not_return_a_check_that_awaits_its_receipt(void **state)
 {
     (void)state;
@@ -520,6 +576,8 @@ int main(void)
         TEST(the_catalog_api_is_not_final_for_a_failed_node_that_is_still_connected),
         TEST(the_catalog_api_is_final_only_after_a_prompt_receipt),
         TEST(lookups_get_an_instance_again_if_its_receipt_is_lost),
+        TEST(an_instance_keeps_its_maintenance_if_its_deregistration_is_not_applied),
+        TEST(retained_maintenance_cannot_be_removed),
         TEST(a_registration_does_not_return_a_check_that_awaits_its_receipt),
         TEST(a_full_disk_separates_a_deregistration_from_a_registration),
         TEST(a_deregistered_definition_is_kept_for_a_day),
