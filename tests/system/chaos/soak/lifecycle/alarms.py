@@ -49,6 +49,11 @@ def is_guard(problem):
     return "another version of the service protects" in problem["Cause"]
 
 
+def is_waiting_version(problem):
+    """The newest version of a route waits while a feature keeps its instances from passing."""
+    return "takes effect when one of its instances passes" in problem["Cause"]
+
+
 class Alarms:
     """Reports each paging alert that no running event expects. An alert pages if it is critical."""
 
@@ -99,13 +104,19 @@ class Alarms:
 
         def is_listed():
             listed = (p for p in self.problems(dc) or [] if p["Condition"] == condition)
-            return any(subject in problem["Node"] + problem["Subject"] for problem in listed)
+            return any(
+                subject in problem["Node"] + problem["Subject"] and not is_waiting_version(problem)
+                for problem in listed
+            )
 
         def is_firing():
             return identity in list(self.firing.values())
 
         def has_resolved():
-            is_shared = condition == "route_rejected" and any(map(is_guard, self._status(dc) or []))
+            is_shared = condition == "route_rejected" and any(
+                is_guard(problem) or is_waiting_version(problem)
+                for problem in self._status(dc) or []
+            )
             return is_shared or not is_firing()
 
         def wait():
