@@ -34,6 +34,11 @@ class Model:
         kept = {"created": old.created, "status": status, "maintenance": old.maintenance}
         self.instances[name] = replace(new, **kept)
 
+    def make_simultaneous(self, clock):
+        """The instances that were created after this time of the clock have no known order."""
+        for instance in self.instances.values():
+            instance.created = min(instance.created, clock + 1)
+
     def restore(self, saved, returns):
         """Live instances, locks and events stay. Others return if returns(name, instance)."""
         self.keys, self.readable = dict(saved.keys), saved.readable
@@ -72,9 +77,8 @@ class Model:
 
     def routes(self, current):
         """The newest passing instance defines the route. A newer one keeps it after a failure."""
-        allowed = []
-        for instance in sorted(self.instances.values(), key=lambda each: -each.created):
-            allowed.append([instance.route])
-            if instance.status == "passing" and not instance.maintenance:
-                break
+        instances = sorted(self.instances.values(), key=lambda each: -each.created)
+        passing = (i.created for i in instances if i.status == "passing" and not i.maintenance)
+        oldest = next(passing, 0)
+        allowed = [[each.route] for each in instances if each.created >= oldest]
         return current if current in allowed else next(reversed(allowed), [])

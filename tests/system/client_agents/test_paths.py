@@ -307,9 +307,11 @@ class Run:
             getattr(self, meanwhile)("agent")
         self.model.node_addresses["agent"] = site.agent.config["advertise_addr"] = address
         site.start(site.agent)
+        clock = self.model.clock
         while self.kept_by_agent:
             self.model.register(*self.kept_by_agent.popitem())
         self.load_files(site.agent)
+        self.model.make_simultaneous(clock)
 
     # ---- reads: each yields a description, the result and the expected result ----
 
