@@ -62,7 +62,8 @@ class Resolver:
             addresses = {target: self._address_of(target, deadline) for target in targets}
         except LookupFailedError as error:
             return str(error)
-        return {f"{addresses[record.target.to_text()]}:{record.port}" for record in records}
+        endpoints = ((addresses[record.target.to_text()], record.port) for record in records)
+        return {f"{address}:{port}" for address, port in endpoints if address}
 
     def close(self):
         self.process.kill()
@@ -89,12 +90,16 @@ class Resolver:
         return [record for each in response.answer if each.rdtype == kind for record in each]
 
     def _address_of(self, target, deadline):
-        """Resolve the target of an SRV record, because Unbound omits the additional section."""
+        """Resolve the target of an SRV record, because Unbound omits the additional section.
+
+        Return None if its node has left since the SRV query. The rules then decide whether the
+        lookup may lack that instance.
+        """
         if target in self.constant_targets:
             return self.constant_targets[target]
         records = self._resolve(target, dns.rdatatype.A, deadline)
         if not records:
-            raise LookupFailedError(f"the SRV target {target} has no address")
+            return None
         if re.match(r"[0-9a-f]{8}\.addr\.", target):
             self.constant_targets[target] = records[0].address
         return records[0].address
