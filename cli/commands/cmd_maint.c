@@ -327,12 +327,16 @@ static int maint_report_unknown(const struct cli_request *found)
             named, cli_sprintf(call, "\"%s\" is a service name, not an instance ID", v->service));
     }
     const bool is_partial = strcmp(object_str(found->json, "Access"), "full") != 0;
-    return cli_error("%s: Unknown service ID \"%s\"%s%s. %s", maint_failure(call), v->service,
-                     v->node != NULL ? " on node " : "", v->node != NULL ? v->node : "",
-                     is_partial ? "To find an instance on another node, the token needs "
-                                  "service:read and node:read for it."
-                                : cli_sprintf(call, "`%s catalog instances SERVICE` lists the IDs.",
-                                              call->program));
+    return cli_error(
+        "%s: Unknown service ID \"%s\"%s%s. %s%s", maint_failure(call), v->service,
+        v->node != NULL ? " on node " : "", v->node != NULL ? v->node : "",
+        is_partial
+            ? "To find an instance on another node, the token needs "
+              "service:read and node:read for it."
+            : cli_sprintf(call, "`%s catalog instances SERVICE` lists the IDs.", call->program),
+        v->disable ? "\nIf its client agent has stopped, the instance returns with its "
+                     "maintenance. Repeat this command when the agent runs again."
+                   : "");
 }
 
 /* ---- through the agent ---- */

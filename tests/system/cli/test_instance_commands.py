@@ -234,6 +234,9 @@ def test_maintenance_outlasts_the_client_agent(server, client_agent, target):
     agent.put("/v1/agent/leave")
     agent.wait_exit()
     until("the node's removal", lambda: not checks(leader, agent))
+    if target:
+        error = leader.output("maint", "-disable", *remote, status=1)
+        assert "returns with its maintenance" in error
     restart()
     assert passing(leader) == passing(agent) == []
     assert agent.request("GET", "/v1/agent/health/service/id/web").status == 503
