@@ -329,7 +329,7 @@ int cache_catalog_apply(struct reg *r,
     struct reg_update_item item;
     cache_list_missing(r, update, &removed);
     cache_list_removed(update, &removed);
-    cache_retain_maintenance(r, &removed);
+    cache_retain_maintenance(r, update, &removed);
     if (!buf_ok(&removed)) {
         buf_fini(&removed);
         return E_NOMEM;

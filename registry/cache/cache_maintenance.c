@@ -26,8 +26,9 @@ bool cache_is_local_maintenance(struct reg *r, struct slice node, struct slice c
 }
 
 /* Returns true if @key is a maintenance check whose node or instance stays in the cache, although
- * the set @removed has it. */
+ * @update lacks it. @removed is the set of the local nodes and instances that it removes. */
 static bool cache_retains_check(struct reg *r,
+                                const struct reg_update *update,
                                 struct record_key key,
                                 const struct hash_map *removed)
 {
@@ -39,12 +40,22 @@ static bool cache_retains_check(struct reg *r,
     const bool of_node = check.service_id.len == 0;
     const struct record_key owner = {of_node ? REG_ITEM_NODE : REG_ITEM_SERVICE, key.node,
                                      check.service_id};
-    return hash_map_find(removed, record_key_hash(owner)) != NULL &&
-           (of_node || (rows_find_service(r, key.node, owner.id, &instance) &&
-                        cache_is_owned(r, key.node, instance.origin)));
+    const bool is_removed = hash_map_find(removed, record_key_hash(owner)) != NULL;
+    if (of_node) {
+        return is_removed;
+    }
+    if (!rows_find_service(r, key.node, owner.id, &instance) ||
+        !cache_is_owned(r, key.node, instance.origin)) {
+        return false;
+    }
+    /* After a local rename, the check has the old service name, but the instance does not. The
+     * update of the local node then decides. */
+    return is_removed ||
+           (update->kind == REG_CACHE_SERVICE && update->status == REG_UPDATE_COMPLETE &&
+            !slice_ieq(instance.name, update->name));
 }
 
-void cache_retain_maintenance(struct reg *r, struct buf *removed)
+void cache_retain_maintenance(struct reg *r, const struct reg_update *update, struct buf *removed)
 {
     struct hash_map owners = {0};
     struct buf remaining = BUF_INIT;
@@ -55,7 +66,7 @@ void cache_retain_maintenance(struct reg *r, struct buf *removed)
         }
     }
     for (struct rd in = rd_of(buf_slice(removed)); record_key_next(&in, &key);) {
-        if (!cache_retains_check(r, key, &owners)) {
+        if (!cache_retains_check(r, update, key, &owners)) {
             record_key_append(&remaining, key);
         }
     }

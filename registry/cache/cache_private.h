@@ -77,9 +77,9 @@ void cache_catalog_drop(struct reg *r,
 /* ---- cache_maintenance.c: the servers' maintenance checks on the local node ---- */
 
 bool cache_is_local_maintenance(struct reg *r, struct slice node, struct slice check_id);
-/* Removes the key of a maintenance check from @removed if @removed also lists its node or instance,
+/* Removes the key of a maintenance check from @removed if @update also lacks its node or instance,
  * and the cache keeps that record. It sets @removed->failed if memory is exhausted. */
-void cache_retain_maintenance(struct reg *r, struct buf *removed);
+void cache_retain_maintenance(struct reg *r, const struct reg_update *update, struct buf *removed);
 /* Appends the keys of the stored maintenance checks of the local @instance, if @update has all of
  * its checks. @instance is an item of @update, which has not been stored yet. */
 void cache_list_maintenance(struct reg *r,

@@ -12,6 +12,7 @@
 #include "registry/catalog/commands.h"
 #include "registry/catalog/handover.h"
 #include "registry/catalog/write/rows.h"
+#include "registry/core/reader_state.h"
 #include "registry/query/members.h"
 #include "registry/routes/route_json.h"
 
@@ -45,7 +46,8 @@ bool reg_check_is_local(struct reg_reader *rd, const struct reg_check *check)
     }
     struct reg_service service;
     const struct acl *caller = reg_read_as(rd, NULL); /* the agent endpoints need no node:read */
-    const bool local = reg_node_is_client_agent(rd, check->node) &&
+    /* A client agent's cache lacks serfHealth while the servers have removed its node. */
+    const bool local = (rd->reg->cache != NULL || reg_node_is_client_agent(rd, check->node)) &&
                        (check->service_id.len == 0 ||
                         (reg_service_find(rd, check->node, check->service_id, &service) &&
                          reg_origin_is_agent(service.origin)));

@@ -466,7 +466,7 @@ def test_deregistration_before_the_node_fails_is_not_final(network):
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("removed", ["instance", "node"])
+@pytest.mark.parametrize("removed", ["instance", "node", "connected node"])
 def test_drained_instance_is_never_healthy_while_its_agent_registers_it_again(network, removed):
     leader = network.server()
     agent = network.client_agent(leader)
@@ -485,8 +485,9 @@ def test_drained_instance_is_never_healthy_while_its_agent_registers_it_again(ne
     assert is_healthy()
     leader.put("/v1/x/maintenance", {**node, "Service": "web", "Enable": True})
     until("the maintenance", lambda: not is_healthy())
-    network.cut(leader, agent)
-    wait_connected(agent, False)
+    if removed != "connected node":
+        network.cut(leader, agent)
+        wait_connected(agent, False)
     selection = {**node, "ServiceID": "web"} if removed == "instance" else node
     leader.put("/v1/catalog/deregister", selection)
     network.heal()

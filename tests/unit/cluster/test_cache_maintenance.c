@@ -140,6 +140,20 @@ static void test_maintenance_stays_while_the_instance_is_renamed(void **state)
     assert_false(has_check(OF_INSTANCE));
 }
 
+static void test_maintenance_stays_if_a_lost_instance_is_renamed(void **state)
+{
+    (void)state;
+    connect_with_check(OF_INSTANCE, "own");
+    disconnect_agent();
+    (void)test_deregister(&F.server, LOCAL_NODE, "own", NULL);
+    register_own(&F.agent, "api");
+    begin_connection();
+    deliver_with_check(OF_INSTANCE);
+    register_own(&F.server, "api");
+    pass_barrier();
+    assert_false(has_check(OF_INSTANCE));
+}
+
 static void test_maintenance_of_the_node_stays_until_the_node_returns(void **state)
 {
     (void)state;
@@ -161,6 +175,7 @@ int main(void)
         TEST(test_maintenance_ends_with_the_local_instance),
         TEST(test_lookups_omit_the_maintenance_of_an_instance_that_they_omit),
         TEST(test_maintenance_stays_while_the_instance_is_renamed),
+        TEST(test_maintenance_stays_if_a_lost_instance_is_renamed),
         TEST(test_maintenance_of_the_node_stays_until_the_node_returns),
     };
     log_set_level(LOG_LEVEL_ERROR);
