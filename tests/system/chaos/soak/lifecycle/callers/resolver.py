@@ -19,12 +19,17 @@ from tests.system.chaos.soak.services import spawn
 
 DNS_PORT = 8600
 TIMEOUT_S = 5  # as in glibc. Unbound can try a silent server several times for one query.
+REPEAT_S = 1  # after a missing target; the next query can reach a server that still lists it
 # Names outside the domain are refused, so that no query goes to the root servers.
 ONLY_CONSUL = '    local-zone: "." refuse\n    local-zone: "consul." transparent\n'
 
 
 class LookupFailedError(Exception):
     pass
+
+
+class MissingTargetError(LookupFailedError):
+    """The node of an SRV record can leave before the query for its address."""
 
 
 class DocumentedUnbound(Unbound):
@@ -55,15 +60,21 @@ class Resolver:
         until("Unbound to listen", self._listens)
 
     def look_up(self, service):
-        deadline = time.monotonic() + TIMEOUT_S
-        try:
-            records = self._resolve(f"{service}.service.consul", dns.rdatatype.SRV, deadline)
-            targets = {record.target.to_text() for record in records}
-            addresses = {target: self._address_of(target, deadline) for target in targets}
-        except LookupFailedError as error:
-            return str(error)
-        endpoints = ((addresses[record.target.to_text()], record.port) for record in records)
-        return {f"{address}:{port}" for address, port in endpoints if address}
+        started = time.monotonic()
+        while True:
+            try:
+                return self._endpoints(service, started + TIMEOUT_S)
+            except MissingTargetError as error:
+                if time.monotonic() > started + REPEAT_S:
+                    return str(error)
+            except LookupFailedError as error:
+                return str(error)
+
+    def _endpoints(self, service, deadline):
+        records = self._resolve(f"{service}.service.consul", dns.rdatatype.SRV, deadline)
+        targets = {record.target.to_text() for record in records}
+        addresses = {target: self._address_of(target, deadline) for target in targets}
+        return {f"{addresses[record.target.to_text()]}:{record.port}" for record in records}
 
     def close(self):
         self.process.kill()
@@ -90,16 +101,12 @@ class Resolver:
         return [record for each in response.answer if each.rdtype == kind for record in each]
 
     def _address_of(self, target, deadline):
-        """Resolve the target of an SRV record, because Unbound omits the additional section.
-
-        Return None if its node has left since the SRV query. The rules then decide whether the
-        lookup may lack that instance.
-        """
+        """Resolve the target of an SRV record, because Unbound omits the additional section."""
         if target in self.constant_targets:
             return self.constant_targets[target]
         records = self._resolve(target, dns.rdatatype.A, deadline)
         if not records:
-            return None
+            raise MissingTargetError(f"the SRV target {target} has no address")
         if re.match(r"[0-9a-f]{8}\.addr\.", target):
             self.constant_targets[target] = records[0].address
         return records[0].address
