@@ -15,6 +15,9 @@ from tests.system.migration.consul_snapshots import CONSUL_TOKEN, answers_of
 
 RECOVERY_TOKEN = "0c0ffee0-2222-3333-4444-555555555555"
 SAMPLE = {path: answer["body"] for path, answer in answers_of("acl").items()}
+# Consul's leader can overwrite the first synchronization when it registers the new member. The
+# agent repairs that in its next full synchronization, after one to two minutes.
+FULL_SYNC_S = 150
 BUILTIN = "00000000-"
 LINKS = ("Policies", "Roles")
 REPLICATION_RULES = """
@@ -73,7 +76,11 @@ class ConsulAgent(Server):
         """Also wait for the first synchronization of the agent, which adds the node's metadata."""
         super().wait_ready()
         path = f"/v1/catalog/node/{self.name}"
-        until(f"{self.name} to synchronize", lambda: self.get(path)["Node"]["TaggedAddresses"])
+        until(
+            f"{self.name} to synchronize",
+            lambda: self.get(path)["Node"]["TaggedAddresses"],
+            FULL_SYNC_S,
+        )
         if self.token:  # Consul 1.7 starts in a legacy mode, which lacks this endpoint
             until("the ACLs", lambda: self.request("GET", "/v1/acl/token/self").status == 200)
 
