@@ -366,6 +366,7 @@ static bool who_is_same(const struct acl_who *a, const struct acl_who *b)
 static int find(struct acl_book *b,
                 const unsigned char hash[REG_ACL_HASH],
                 struct slice secret,
+                int64_t now_ns,
                 struct acl_who **out)
 {
     struct acl_who *was = look_up(b, hash);
@@ -381,6 +382,9 @@ static int find(struct acl_book *b,
         acl_who_unref(now);
         *out = acl_who_ref(was);
         return 0;
+    }
+    if (was != NULL && rc == 0) {
+        now->changed_ns = now->view == was->view ? was->changed_ns : now_ns;
     }
     if (was != NULL) {
         forget(b, was);
@@ -437,7 +441,7 @@ int acl_book_find(struct acl_book *b, struct slice secret, int64_t now_ns, struc
     if (cached == NULL || !is_fresh(b, cached)) {
         book_hash_earlier(b, secret, hash);
     }
-    const int rc = unless_expired(find(b, hash, secret, out), now_ns, out);
+    const int rc = unless_expired(find(b, hash, secret, now_ns, out), now_ns, out);
     if (rc == 0) {
         note_use(b, *out, now_ns / 1000000000);
     }
@@ -449,7 +453,7 @@ int acl_book_find_hash(struct acl_book *b,
                        int64_t now_ns,
                        struct acl_who **out)
 {
-    return unless_expired(find(b, hash, slice_of(NULL, 0), out), now_ns, out);
+    return unless_expired(find(b, hash, slice_of(NULL, 0), now_ns, out), now_ns, out);
 }
 
 int acl_book_again(struct acl_book *b, struct acl_who *w, int64_t now_ns, struct acl_who **out)
@@ -461,7 +465,7 @@ int acl_book_again(struct acl_book *b, struct acl_who *w, int64_t now_ns, struct
     }
     /* The recovery token is not known by its hash alone: who waits under it asks anew. */
     struct slice secret = w->anonymous ? SLICE_LIT("anonymous") : slice_of(NULL, 0);
-    return unless_expired(find(b, w->hash, secret, out), now_ns, out);
+    return unless_expired(find(b, w->hash, secret, now_ns, out), now_ns, out);
 }
 
 bool acl_book_holds(struct acl_book *b, struct acl_who *w, int64_t now_ns)

@@ -29,6 +29,7 @@
 
 enum {
     WAIT_JITTER = 16,
+    NEW_PERMISSIONS_WAIT_NS = 1000000000,
     FOREIGN_WAIT_MS = 5000 /* limits the rate of a client that keeps its index of another cluster */
 };
 
@@ -180,11 +181,22 @@ static struct slice read_shared_name(struct request *r)
 
 /* ---- parking ---- */
 
+/* Returns true if the permissions of @who have changed in this second or the previous one. Such a
+ * change does not advance the index, so a client that was between two queries has missed it. */
+static bool read_has_new_permissions(struct api_loop *a, const struct acl_who *who)
+{
+    return who != NULL && who->changed_ns != 0 &&
+           (uint64_t)(authorize_now_ns(a) - who->changed_ns) <= NEW_PERMISSIONS_WAIT_NS;
+}
+
 static uint64_t read_wait_deadline(struct api_loop *a, int64_t wait_ns, const struct acl_who *who)
 {
     const struct api_server *s = a->server;
     int64_t ns = wait_ns <= 0 ? s->settings.wait_default_ns : wait_ns;
     ns = ns > s->settings.wait_max_ns ? s->settings.wait_max_ns : ns;
+    if (ns > NEW_PERMISSIONS_WAIT_NS && read_has_new_permissions(a, who)) {
+        ns = NEW_PERMISSIONS_WAIT_NS;
+    }
     ns += (int64_t)rng_below(&a->rng, (uint64_t)ns / WAIT_JITTER + 1);
     if (who != NULL && who->expires_ns != 0 && who->expires_ns - authorize_now_ns(a) < ns) {
         ns = who->expires_ns - authorize_now_ns(a); /* then it may see nothing any more */

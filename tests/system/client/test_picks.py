@@ -13,6 +13,8 @@ pytestmark = pytest.mark.ci
 
 EREFUSED, ENOTFOUND = -6, -7
 WAIT_MS = 60_000
+BEFORE_THE_WAIT_ENDS_S = 25  # a blocking query of the library waits for 30 s
+ANONYMOUS = "00000000-0000-0000-0000-000000000002"
 
 
 def struct(**fields):
@@ -209,6 +211,21 @@ def test_refused_lookup_names_the_missing_permission(server, connect):
     client = connect(server(acl=True))
     assert client.picks(2) == {EREFUSED: 2}
     assert b"Permission denied" in client.error.value
+
+
+def test_picks_follow_a_policy_that_changes_right_after_the_service(server, connect):
+    node = server(acl=True)
+    readable = 'service "web" { policy = "read" } node_prefix "" { policy = "read" } '
+    policy = node.put("/v1/acl/policy", {"Name": "reader", "Rules": readable})
+    node.put(f"/v1/acl/token/{ANONYMOUS}", {"Policies": [{"Name": "reader"}]})
+    client = connect(node)
+    for names in "ab", "cd", "ef":
+        for name in names:  # the library pauses after the second of two quick changes
+            register(node, name)
+            until(name, lambda name=name: name in client.picks(10), interval_s=0.001)
+        readable += "".join(f'node "{name}" {{ policy = "deny" }} ' for name in names)
+        node.put(f"/v1/acl/policy/{policy['ID']}", {**policy, "Rules": readable})
+        until("no instance", lambda: ENOTFOUND in client.picks(1), BEFORE_THE_WAIT_ENDS_S)
 
 
 def test_definition_with_check_options_registers(server, connect):

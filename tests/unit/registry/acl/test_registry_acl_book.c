@@ -180,6 +180,29 @@ static void who_may_the_same_shares_a_view_and_others_never_get_it(void **state)
     acl_who_unref(a);
 }
 
+static int64_t changed_ns_at(int64_t now_ns)
+{
+    struct acl_who *who;
+    assert_int_equal(acl_book_find(B, slice_str("s"), now_ns, &who), 0);
+    const int64_t changed_ns = who->changed_ns;
+    acl_who_unref(who);
+    return changed_ns;
+}
+
+static void only_new_permissions_set_the_time_of_change(void **state)
+{
+    (void)state;
+    policy(REG_ACL_CREATE, "key \"a\" { policy = \"read\" }");
+    token(REG_ACL_CREATE, TOKEN, "s", POLICY, NULL, 0);
+    assert_int_equal(changed_ns_at(10), 0);
+    policy(REG_ACL_UPDATE, "key \"a\" { policy = \"read\" } # the same rule");
+    assert_int_equal(changed_ns_at(20), 0);
+    policy(REG_ACL_UPDATE, "key \"b\" { policy = \"read\" }");
+    assert_int_equal(changed_ns_at(30), 30);
+    token(REG_ACL_UPDATE, TOKEN, "s", POLICY, NULL, 0);
+    assert_int_equal(changed_ns_at(40), 30);
+}
+
 static void a_token_ends_when_it_expires(void **state)
 {
     (void)state;
@@ -475,6 +498,7 @@ int main(void)
         T(a_token_may_what_its_policies_say_now),
         T(roles_lead_to_policies_and_identities),
         T(who_may_the_same_shares_a_view_and_others_never_get_it),
+        T(only_new_permissions_set_the_time_of_change),
         T(a_token_ends_when_it_expires),
         T(a_recovery_token_that_was_replaced_opens_nothing),
         T(names_ids_and_secrets_are_unique),
