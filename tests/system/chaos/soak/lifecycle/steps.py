@@ -23,7 +23,6 @@ FAILOVER_S = 10  # docs/guides/servers.md, "Failover of commands"
 FILES_S = 5  # docs/guides/tls.md, "Credential files"
 REPAIR_S = 2  # docs/guides/kubernetes-sync.md, "Failures"
 REPLICATION_S = 2  # docs/concepts/datacenters.md, of ACLs to a secondary datacenter
-LIBRARY_PERMISSION_S = 35  # docs/reference/c-library.md, of a change between two queries
 GATEWAY_FAULT_S = 300  # longer than any event in which the gateway is outdated
 
 

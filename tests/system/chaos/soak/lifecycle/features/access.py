@@ -8,7 +8,7 @@ from tests.system.chaos.soak.lifecycle import steps
 from tests.system.chaos.soak.lifecycle.applications import REMOVAL_S
 from tests.system.chaos.soak.lifecycle.gateway import NAME
 from tests.system.chaos.soak.lifecycle.pairs import feature
-from tests.system.chaos.soak.lifecycle.steps import LIBRARY_PERMISSION_S, REPLICATION_S, WRITE_S
+from tests.system.chaos.soak.lifecycle.steps import REPLICATION_S, WRITE_S
 from tests.system.chaos.soak.lifecycle.truth import Omission, Preference
 from tests.system.chaos.soak.lifecycle.versions import RESTRICTED
 from tests.system.chaos.soak.topology import succeed
@@ -29,30 +29,20 @@ def permissions(run, service):
         rule = f'service "{service}" {{ policy = "deny" }}'
         host, services = None, {("dc1", service)}
 
-    def omission_for(is_library):
-        def selects(view, endpoint):
-            has_token = view.protocol not in ("DNS", "resolver", "gateway")
-            applies = has_token and is_library == (view.protocol == "C library")
-            return applies and host in (None, run.world.instance_at[endpoint].host)
-
-        return Omission(services, selects)
+    def selects(view, endpoint):
+        has_token = view.protocol not in ("DNS", "resolver", "gateway")
+        return has_token and host in (None, run.world.instance_at[endpoint].host)
 
     def is_refused(mismatch):
         """A gRPC client that loses a whole service keeps its last instances."""
         return not host and (mismatch.view.protocol, mismatch.endpoint.service) == ("gRPC", service)
 
-    library, others = [omission_for(True)], [omission_for(False)]
+    omission = Omission(services, selects)
     with run.excusing(0, is_refused):
-        with (
-            run.omitting(LIBRARY_PERMISSION_S, start=library),
-            run.omitting(REPLICATION_S, start=others),
-        ):
+        with run.omitting(REPLICATION_S, start=[omission]):
             run.world.observers.restrict(service, rule)
         yield
-        with (
-            run.omitting(LIBRARY_PERMISSION_S, end=library),
-            run.omitting(REPLICATION_S, end=others),
-        ):
+        with run.omitting(REPLICATION_S, end=[omission]):
             run.world.observers.restrict(service, "")
 
 
