@@ -178,8 +178,8 @@ void local_records_recreate(struct local_node *node, struct local_entry *entry);
  * one. Connected servers move such a period to another ID instead. */
 void local_records_restore_period(struct local_node *node, const struct local_entry *check);
 /* Writes the servers' own checks of @service to the cache again, without a commit. Call it when the
- * cache gets back an instance whose deregistration the servers have not applied, because no update
- * repeats those checks. */
+ * cache gets back a deregistered instance. If the servers still have that instance as far as the
+ * agent knows, no update repeats those checks. */
 void local_records_restore_checks(struct local_node *node, const struct local_entry *service);
 /* Sets whether lookups show the remote record of a service in place of the local one. */
 void local_records_set_rejected(struct local_node *node, struct local_entry *entry, bool rejected);

@@ -139,7 +139,7 @@ static void cache_hand_over_check(const struct cache_drop *drop, struct record_k
 
 /* Appends the keys of the stored checks of each instance that @update adds to a service. Such an
  * update has all checks of the instance, and the previous service no longer lists them. It also
- * appends the maintenance that the cache may have kept for a local instance. */
+ * appends the maintenance that the cache may have retained for a local instance. */
 static void cache_list_adopted_checks(struct reg *r,
                                       const struct reg_update *update,
                                       struct buf *keys)
@@ -213,8 +213,9 @@ static void cache_apply_inventory(struct reg *r, struct slice body)
     rows_instance_check_ids(r, inventory.node, slice_of(NULL, 0), &ids);
     for (struct rd in = rd_of(buf_slice(&ids)); rd_left(&in) > 0;) {
         const struct slice id = rd_bytes(&in);
-        const bool is_kept = !inventory.exists && cache_is_local_maintenance(r, inventory.node, id);
-        if (!is_kept && !reg_list_has(inventory.check_ids, id, false)) {
+        const bool is_retained =
+            !inventory.exists && cache_is_local_maintenance(r, inventory.node, id);
+        if (!is_retained && !reg_list_has(inventory.check_ids, id, false)) {
             cache_remove_check(r, inventory.node, id);
         }
     }

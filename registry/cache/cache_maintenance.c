@@ -1,9 +1,10 @@
-/* Keeps the servers' maintenance of the local node and its instances while the servers lack them.
+/* Retains the maintenance of the local node and its instances while the servers lack them.
  *
- * The servers remove a maintenance check with its node or instance, and restore it when the agent
- * registers that again (registry/catalog/rejoin.h). The cache keeps the local record meanwhile, so
- * without the check it would list a drained instance as healthy. The check stays until an update
- * has its node or instance again, or until a local command removes the instance. */
+ * The servers remove a maintenance check with its node or instance. They restore the check when the
+ * agent registers the node or instance again (registry/catalog/rejoin.h). The cache still has the
+ * local record meanwhile, so without the check it would list a drained instance as healthy. The
+ * check stays until an update has its node or instance again, or until a local command removes the
+ * instance. */
 #include "base/hash_map.h"
 #include "registry/cache/cache_private.h"
 #include "registry/cache/record_key.h"
