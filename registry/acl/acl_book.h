@@ -23,7 +23,7 @@ struct acl_who {
     uint64_t view;         /* equal for whoever may do the same; never used again for others */
     uint64_t acl_hash;     /* the result of acl_hash(), whose cost grows with the rules */
     int64_t expires_ns;    /* unix time; 0: never */
-    int64_t changed_ns;    /* unix time at which the book found other permissions; 0: never */
+    int64_t changed_ns;    /* unix time at which this cache noticed new permissions; 0: never */
     bool anonymous;        /* no token, or the anonymous one */
     char accessor[UUID_LEN + 1];
     unsigned char hash[REG_ACL_HASH]; /* of the secret, with the salt */

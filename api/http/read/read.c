@@ -181,12 +181,15 @@ static struct slice read_shared_name(struct request *r)
 
 /* ---- parking ---- */
 
-/* Returns true if the permissions of @who have changed in this second or the previous one. Such a
- * change does not advance the index, so a client that was between two queries has missed it. */
+/* Returns true if this loop has noticed new permissions of @who in this second or the previous one.
+ * They do not advance the index, so a client that was between two queries has missed them. */
 static bool read_has_new_permissions(struct api_loop *a, const struct acl_who *who)
 {
-    return who != NULL && who->changed_ns != 0 &&
-           (uint64_t)(authorize_now_ns(a) - who->changed_ns) <= NEW_PERMISSIONS_WAIT_NS;
+    if (who == NULL || who->changed_ns == 0) {
+        return false;
+    }
+    const int64_t age_s = loop_moment(a)->wall_s - who->changed_ns / 1000000000;
+    return age_s == 0 || age_s == 1;
 }
 
 static uint64_t read_wait_deadline(struct api_loop *a, int64_t wait_ns, const struct acl_who *who)
