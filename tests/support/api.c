@@ -223,6 +223,38 @@ void test_api_turn(struct test_api *t, unsigned *turns)
     (void)reg_replies_run(&t->replies);
 }
 
+void test_api_until_long_read(struct test_api *t)
+{
+    enum { LONG_READ_TURNS_MAX = 60000 };
+    for (unsigned turns = 0; !t->loop->long_read_at_work; turns++) {
+        need(turns < LONG_READ_TURNS_MAX, "no long read has started");
+        uv_sleep(1);
+        reg_reader_sync(t->reader);
+        (void)uv_run(&t->uv, UV_RUN_NOWAIT);
+    }
+}
+
+uint64_t test_api_put_many(struct test_api *t, const char *prefix)
+{
+    struct reg_txn_op ops[REG_TXN_OPS_MAX];
+    char keys[REG_TXN_OPS_MAX][16];
+    struct reg_result result = {.index = 0};
+    for (unsigned n = 0; n <= LOOP_ROWS_PER_LOOK; n += REG_TXN_OPS_MAX) {
+        struct buf cmd = BUF_INIT;
+        for (unsigned i = 0; i < REG_TXN_OPS_MAX; i++) {
+            (void)snprintf(keys[i], sizeof keys[i], "%s%u", prefix, n + i);
+            ops[i] = (struct reg_txn_op){.kind = REG_TXN_KV,
+                                         .kv = {.verb = REG_KV_SET, .key = slice_str(keys[i])}};
+        }
+        reg_command_txn(&cmd, &(struct reg_txn){.ops = ops, .n = REG_TXN_OPS_MAX});
+        result = test_store_apply(&t->store, &cmd, 0);
+        need(result.ok, "the transaction has failed");
+        free(result.payload);
+        buf_fini(&cmd);
+    }
+    return result.index;
+}
+
 /* ---- clients ---- */
 
 void test_client_open(struct test_api *t, struct test_client *c)

@@ -53,6 +53,11 @@ void test_api_begin_stop(struct test_api *t);
 int test_api_propose(struct reg_proposer *proposer, struct reg_proposal *p);
 /* One turn of the loop, at most 1 ms long; never in vain for more than some ten seconds. */
 void test_api_turn(struct test_api *t, unsigned *turns);
+/* Turns the loop until a long read has started. It leaves the replies in their queue, so the read
+ * cannot finish before the next test_api_turn(). */
+void test_api_until_long_read(struct test_api *t);
+/* Writes more keys below @prefix than the loop may read for a request. Returns the last index. */
+uint64_t test_api_put_many(struct test_api *t, const char *prefix);
 /* Answer the oldest question. */
 void test_api_answer(struct test_api *t, int status);
 /* Answer the cluster request. */

@@ -232,6 +232,9 @@ static void read_park(struct request *r, struct group *g, const struct read_opti
         deadline_ms = soon_ms < deadline_ms ? soon_ms : deadline_ms;
         index = group_index(g);
     }
+    if (r->pub.who != NULL && !authorize_holds(r)) {
+        deadline_ms = 0; /* read_recheck_rights() may have passed during a long read */
+    }
     waiter_park(g, &x->waiter, index, deadline_ms);
     x->request = NULL;
     x->ops->waits(x, true);

@@ -577,6 +577,24 @@ static void who_waits_is_answered_when_their_rights_change_and_only_then(void **
     wait_parked(0);
 }
 
+static void a_token_that_is_deleted_during_a_long_read_does_not_wait(void **state)
+{
+    struct test_client c;
+    char target[96];
+    (void)state;
+    const uint64_t index = test_api_put_many(&t, "m/");
+    (void)test_api_put_many(&t, "n/"); /* the index of m/ now needs a long read */
+    (void)snprintf(target, sizeof target, "/v1/kv/m/?keys&wait=10m&index=%llu",
+                   (unsigned long long)index);
+    test_client_open(&t, &c);
+    send_as(&c, target, "reader");
+    test_api_until_long_read(&t);
+    apply(REG_ACL_DELETE, &(struct reg_acl){.kind = REG_ACL_TOKEN, .id = slice_str(READER)});
+    test_client_wait(&t, &c);
+    assert_int_equal(c.status, 403);
+    test_client_close(&c, false);
+}
+
 static void who_waits_for_an_object_hears_of_no_other(void **state)
 {
     static const char *const targets[] = {"/v1/acl/policy/" POLICY, "/v1/acl/token/" READER};
@@ -850,6 +868,7 @@ int main(void)
         T(a_stream_may_begin_when_its_client_is_gone),
         T(who_waits_for_the_gate_is_judged_by_what_came_through_it),
         T(who_waits_is_answered_when_their_rights_change_and_only_then),
+        T(a_token_that_is_deleted_during_a_long_read_does_not_wait),
         T(who_waits_for_an_object_hears_of_no_other),
         T(an_id_that_was_free_stays_with_who_was_faster),
         T(login_uses_only_the_binding_rules_of_its_auth_method),

@@ -73,18 +73,6 @@ static void until_parked(uint64_t n)
     }
 }
 
-/* Replies are left where they are, so that the thread cannot end unseen. */
-static void until_long_read(void)
-{
-    enum { TURNS_MAX = 60000 };
-    for (unsigned turns = 0; !t.loop->long_read_at_work; turns++) {
-        assert_true(turns < TURNS_MAX);
-        uv_sleep(1);
-        reg_reader_sync(t.reader);
-        (void)uv_run(&t.uv, UV_RUN_NOWAIT);
-    }
-}
-
 /* How many values in the body are @fill. */
 static unsigned count(const struct test_client *from, const char *fill)
 {
@@ -123,7 +111,7 @@ static void others_are_served_meanwhile(void **state)
 {
     (void)state;
     test_client_send(&c, "GET /v1/kv/a?recurse");
-    until_long_read();
+    test_api_until_long_read(&t);
     assert_string_equal(test_client_ask(&t, &other, "GET /v1/kv/a/1?keys"), "[\"a/1\"]");
     test_client_wait(&t, &c);
     assert_int_equal(count(&c, X3), KEYS);
@@ -133,7 +121,7 @@ static void what_is_written_meanwhile_is_seen_by_the_next(void **state)
 {
     (void)state;
     test_client_send(&c, "GET /v1/kv/a?recurse");
-    until_long_read();
+    test_api_until_long_read(&t);
     put(1, 'y');
     (void)test_client_ask(&t, &other, "GET /v1/kv/a?recurse");
     assert_int_equal(count(&other, Y3), 1);
@@ -180,7 +168,7 @@ static void a_change_while_it_is_rendered_wakes_once_more(void **state)
     test_client_send(&c, "GET /v1/kv/a?recurse&index=4&wait=10m");
     until_parked(1);
     put(1, 'y');
-    until_long_read();
+    test_api_until_long_read(&t);
     put(2, 'y');
     test_client_wait(&t, &c);
     while (count(&c, Y3) < 2) { /* it may have seen both */
@@ -190,39 +178,17 @@ static void a_change_while_it_is_rendered_wakes_once_more(void **state)
     }
 }
 
-/* Writes more keys below @prefix than the loop may read for a request. Returns the last index. */
-static uint64_t put_many(const char *prefix)
-{
-    struct reg_txn_op ops[REG_TXN_OPS_MAX];
-    char keys[REG_TXN_OPS_MAX][16];
-    struct reg_result result = {.index = 0};
-    for (unsigned n = 0; n <= LOOP_ROWS_PER_LOOK; n += REG_TXN_OPS_MAX) {
-        struct buf cmd = BUF_INIT;
-        for (unsigned i = 0; i < REG_TXN_OPS_MAX; i++) {
-            (void)snprintf(keys[i], sizeof keys[i], "%s%u", prefix, n + i);
-            ops[i] = (struct reg_txn_op){.kind = REG_TXN_KV,
-                                         .kv = {.verb = REG_KV_SET, .key = slice_str(keys[i])}};
-        }
-        reg_command_txn(&cmd, &(struct reg_txn){.ops = ops, .n = REG_TXN_OPS_MAX});
-        result = test_store_apply(&t.store, &cmd, 0);
-        assert_true(result.ok);
-        free(result.payload);
-        buf_fini(&cmd);
-    }
-    return result.index;
-}
-
 /* The change comes after the thread has looked, or before, but before the client is parked. */
 static void a_change_while_it_is_looked_at_is_not_missed(void **state)
 {
     (void)state;
     char line[128];
-    uint64_t index = put_many("m/");
-    (void)put_many("n/"); /* the log of recent writes can no longer give the index of m/ */
+    uint64_t index = test_api_put_many(&t, "m/");
+    (void)test_api_put_many(&t, "n/"); /* the log of recent writes can no longer give the index of m/ */
     (void)snprintf(line, sizeof line, "GET /v1/kv/m/?keys&separator=/&wait=10m&index=%llu",
                    (unsigned long long)index);
     test_client_send(&c, line);
-    until_long_read();
+    test_api_until_long_read(&t);
     assert_int_equal(test_put(&t.store, "m/a/b", "").status, 0);
     test_client_wait(&t, &c);
     assert_non_null(strstr(c.body.p, "\"m/a/\""));
@@ -250,7 +216,7 @@ static void a_filter_that_takes_nothing_reads_aside(void **state)
         test_service(&t.store, "n1", id, "web", "", 80, NULL, NULL);
     }
     test_client_send(&c, "GET /v1/catalog/service/web?filter=ServicePort==1");
-    until_long_read();
+    test_api_until_long_read(&t);
     test_client_wait(&t, &c);
     assert_string_equal(c.body.p, "[]");
     (void)test_client_ask(&t, &c, "GET /v1/catalog/service/web?filter=ServiceID==\"web-9\"");
@@ -263,7 +229,7 @@ static void a_client_that_goes_leaves_nothing_behind(void **state)
     unsigned turns = 0;
     struct api_stats s = {.connections = 2};
     test_client_send(&c, "GET /v1/kv/a?recurse");
-    until_long_read();
+    test_api_until_long_read(&t);
     test_client_close(&c, true);
     while (s.connections > 1 || !list_empty(&t.loop->requests)) {
         test_api_turn(&t, &turns);
@@ -281,7 +247,7 @@ static void the_loop_may_stop_meanwhile(void **state)
     (void)state;
     test_client_send(&c, "GET /v1/kv/a?recurse");
     test_client_send(&other, "GET /v1/kv/a?recurse&pretty");
-    until_long_read();
+    test_api_until_long_read(&t);
     unsigned turns = 0;
     test_api_begin_stop(&t);
     assert_false(t.stopped);
@@ -326,7 +292,7 @@ static void clients_take_turns(void **state)
     assert_int_equal(connect(neighbour.fd, (struct sockaddr *)&a, sizeof a), 0);
     test_client_open(&t, &more);
     test_client_send(&c, "GET /v1/kv/a?recurse");
-    until_long_read();
+    test_api_until_long_read(&t);
     test_client_send(&other, "GET /v1/kv/a?recurse&n=1");
     test_client_send(&more, "GET /v1/kv/a?recurse&n=2");
     while (t.loop->n_long_reads < 2) {
