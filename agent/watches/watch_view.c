@@ -6,6 +6,8 @@
 
 #include "base/hash.h"
 
+enum { WAIT_AFTER_HANDLER_S = 1 };
+
 /* Records @event. Returns false if an earlier result has listed it. */
 static bool watch_view_add_event(struct watch_view *v, const json_t *event)
 {
@@ -90,13 +92,17 @@ static void watch_view_shape(struct watch_view *v, const char *type, struct http
     buf_add_char(&a->body, '\n');
 }
 
-int watch_view_ask(const struct watch_view *v,
+int watch_view_ask(struct watch_view *v,
                    const struct http_client *c,
                    const char *path,
                    int wait_s,
                    struct http_answer *a,
                    struct errmsg *e)
 {
+    if (v->has_delivered) {
+        wait_s = WAIT_AFTER_HANDLER_S;
+        v->has_delivered = false;
+    }
     struct buf b = BUF_INIT;
     buf_add_str(&b, path);
     const char sep = strchr(path, '?') == NULL ? '?' : '&';
@@ -143,6 +149,7 @@ bool watch_view_take(struct watch_view *v, const char *type, struct http_answer 
     v->index = a->index;
     v->seen = hash;
     v->any = true;
+    v->has_delivered = another;
     memcpy(v->hash, a->hash, sizeof v->hash);
     return another;
 }

@@ -12,6 +12,7 @@ struct watch_view { /* all zero: nothing yet */
     char hash[HTTP_HASH_SIZE]; /* in place of the index, where answers have one */
     uint64_t seen;             /* hash of the last result */
     bool any;                  /* there was one */
+    bool has_delivered;        /* a handler has run since the last query */
     /* The owner sets this for a handler of events, which receives each event once. Events that were
      * fired before the first result are not delivered. */
     bool delivers_events;
@@ -21,8 +22,11 @@ struct watch_view { /* all zero: nothing yet */
 
 /* Ask for @path, and wait up to @wait_s for a change of what was seen. E_DENIED when the token may
  * read none of it, E_BUSY for what may pass, and errors as http_call_ok(). A 404 with an index is
- * an answer. */
-int watch_view_ask(const struct watch_view *v,
+ * an answer.
+ *
+ * A change of the token's permissions does not advance the index, and may have come while a handler
+ * ran. The first query after a delivered result therefore waits only briefly. */
+int watch_view_ask(struct watch_view *v,
                    const struct http_client *c,
                    const char *path,
                    int wait_s,

@@ -204,7 +204,7 @@ def test_watch_is_repeated_when_the_probe_reports_a_silent_server(server):
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
-            if "index=5" in self.path:
+            if "wait=60s" in self.path:
                 queries.release()
                 self.rfile.read()
             else:

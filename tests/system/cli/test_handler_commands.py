@@ -6,6 +6,7 @@ import json
 import os
 import select
 import subprocess
+import time
 from pathlib import Path
 
 import pytest
@@ -74,6 +75,25 @@ def test_watch_passes_64_bit_flags_to_the_handler(node):
     node.output("kv", "put", "-flags=18446744073709551615", "flags", "1")
     output = node.output("watch", "-type=key", "-key=flags", "grep ^{; exit 1", status=1)
     assert '"Flags":18446744073709551615' in output
+
+
+def test_watch_follows_permissions_that_change_while_its_handler_runs(server, tmp_path):
+    node = server(acl=True, config={"serving_threads": 1})
+    for key in "w/a", "w/secret":
+        node.put(f"/v1/kv/{key}", "x")
+    policy = node.put("/v1/acl/policy", {"Name": "watch", "Rules": 'key "w/a" { policy = "read" }'})
+    token = node.put("/v1/acl/token", {"Policies": [{"Name": "watch"}]})["SecretID"]
+    runs, release = tmp_path / "runs", tmp_path / "release"
+    handler = f"cat >> {runs}; until [ -e {release} ]; do sleep 0.05; done"
+    flags = "-type=keyprefix", "-prefix=w/", f"-token={token}"
+    with background_command(node, "watch", *flags, handler):
+        until("the first run", runs.read_text, LIMIT_S)
+        policy["Rules"] += ' key "w/secret" { policy = "read" }'
+        node.put(f"/v1/acl/policy/{policy['ID']}", policy)
+        assert node.get("/v1/kv/w/secret", token=token)
+        time.sleep(2)  # the server shortens only a query that starts right after the change
+        release.touch()
+        until("a run before a wait of 60 s ends", lambda: "secret" in runs.read_text(), LIMIT_S)
 
 
 def test_watch_runs_the_handler_for_each_change_until_it_fails(node, tmp_path):
