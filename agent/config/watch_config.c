@@ -119,6 +119,12 @@ static void begin(struct request *r, const char *path, const char *tail)
     r->sep = '?';
 }
 
+/* Returns @key without a leading slash, as Consul does. The prefix "/" thus selects all keys. */
+static const char *without_leading_slash(const char *key)
+{
+    return key != NULL && key[0] == '/' ? key + 1 : key;
+}
+
 /* NULL as the value: none is given, nothing is added. */
 static void param(struct request *r, const char *name, const char *value)
 {
@@ -157,13 +163,13 @@ static int begin_request(const struct place *p,
         return refuse(p, key, "Watch type must be specified");
     }
     if (strcmp(w->type, "key") == 0) {
-        begin(r, "/v1/kv/", w->key);
+        begin(r, "/v1/kv/", without_leading_slash(w->key));
         return w->key != NULL && w->key[0] != '\0'
                    ? 0
                    : refuse(p, key, "Must specify a single key to watch");
     }
     if (strcmp(w->type, "keyprefix") == 0) {
-        begin(r, "/v1/kv/", w->prefix);
+        begin(r, "/v1/kv/", without_leading_slash(w->prefix));
         param(r, "recurse", "");
         return w->prefix != NULL ? 0 : refuse(p, key, "Must specify a single prefix to watch");
     }

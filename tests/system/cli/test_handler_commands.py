@@ -43,6 +43,15 @@ def test_watch_prints_keys(node):
     assert json.loads(node.output("watch", "-type=keyprefix", "-prefix=w/")) == [entry]
 
 
+@pytest.mark.parametrize(
+    "flags",
+    ["-type=key -key=/slash/a", "-type=keyprefix -prefix=/slash/", "-type=keyprefix -prefix=/"],
+)
+def test_watch_ignores_a_leading_slash(node, flags):
+    node.put("/v1/kv/slash/a", "x")
+    assert '"Key": "slash/a"' in node.output("watch", *flags.split())
+
+
 WATCH_OUTPUTS = {
     "-type=key -key=w/no": "null\n",
     "-type=services": '{\n    "consul": []\n}\n',
