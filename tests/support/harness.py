@@ -103,8 +103,12 @@ class HttpClient:
             response = connection.getresponse()
             return Response(response.status, response.read(), response.headers)
         except (OSError, http.client.HTTPException):
-            connection.close()
+            self.abandon(connection)
             raise
+
+    def abandon(self, connection):
+        """Close a connection whose request has failed."""
+        connection.close()
 
     def call(self, method, path, body=None, **options):
         """Send a request that must return 200. Return its JSON, or None for an empty body."""

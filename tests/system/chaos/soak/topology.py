@@ -1,6 +1,9 @@
 """The site of the soak test: two datacenters with client agents, ACLs and TLS."""
 
 import collections
+import contextlib
+import socket
+import struct
 import threading
 import time
 import traceback
@@ -19,6 +22,7 @@ HISTORY_BYTES = 16 << 20  # the history reaches this limit early in a run of one
 SNAPSHOT_ENTRIES = 4096  # each quarter of that run then has several snapshots
 VERIFY = {"verify_incoming": True, "verify_server_hostname": True}
 READ_CATALOG = 'service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }'
+RESET_ON_CLOSE = struct.pack("ii", 1, 0)
 
 _thread = threading.local()
 
@@ -33,6 +37,14 @@ class Connection(HttpClient):
     def __init__(self, node):
         super().__init__(MANAGEMENT_TOKEN)
         self.connect = node.connect
+
+    def abandon(self, connection):
+        """Reset the connection. After a normal close, the kernel keeps sending the request, which
+        can then arrive after a later one."""
+        if connection.sock:
+            with contextlib.suppress(OSError):  # a failed TLS handshake has closed the socket
+                connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET_ON_CLOSE)
+        connection.close()
 
 
 def send(node, method, path, body=None, token=..., timeout_s=3.0):
