@@ -102,16 +102,19 @@ class Envoy:
         assert len(resources) == len(response["resources"])
         self.clusters = {name: self.clusters[name] for name in self.clusters.keys() & resources}
         self.markers = {name for name in resources if name.startswith(MARKER)}
-        before, self.discovered = self.discovered, set()
+        before = {name: self.service_names[name] for name in self.discovered}
+        self.discovered = set()
         for name, cluster in resources.items():
             if "load_assignment" in cluster:
                 self.clusters[name] = ports_of(cluster["load_assignment"])
             elif cluster.get("type") == "EDS":
                 self.discovered.add(name)
                 self.service_names[name] = cluster["eds_cluster_config"].get("service_name", name)
-        for name in self.discovered - before:
-            self.versions.pop(name, None)
-            self.poll_endpoints([name])
+        for name in self.discovered:
+            if self.service_names[name] != before.get(name):  # it starts without instances
+                self.clusters[name] = []
+                self.versions.pop(name, None)
+                self.poll_endpoints([name])
         if not any("cluster_type" in cluster for cluster in resources.values()):
             self.versions["clusters"] = response["version_info"]
 
