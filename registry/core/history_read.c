@@ -45,6 +45,13 @@ int64_t reg_time_of(struct reg_reader *reader, uint64_t index)
     return found ? row.ms : floor.from_ms;
 }
 
+uint64_t reg_index_before_entry(struct reg_reader *reader, uint64_t index)
+{
+    const uint64_t floor = history_floor(reader->tx).from_index;
+    const uint64_t first = journal_entry_start(reader->tx, index);
+    return first > floor ? first - 1 : floor;
+}
+
 int reg_read_at(struct reg_reader *reader, uint64_t index)
 {
     struct state *state = &reader->state;

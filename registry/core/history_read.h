@@ -13,13 +13,16 @@ struct reg_history {
     uint64_t bytes;
 };
 
-/* Describe the retained history. Call this and the next four between reg_read_begin() and
+/* Describe the retained history. Call this and the next five between reg_read_begin() and
  * reg_read_end(). */
 void reg_history(struct reg_reader *reader, struct reg_history *out);
 /* Return the index of the last change at or before @ms, or 0 if @ms precedes the floor. */
 uint64_t reg_index_at(struct reg_reader *reader, int64_t ms);
 /* Return the time of the change @index, or 0 if it precedes the floor. */
 int64_t reg_time_of(struct reg_reader *reader, uint64_t index);
+/* Return an index before the log entry of the change @index, usually the last one. The result is
+ * never below the floor. */
+uint64_t reg_index_before_entry(struct reg_reader *reader, uint64_t index);
 /* Show the state as of @index until reg_read_end(). The indexes of resources are capped at @index.
  * Returns E_NOTFOUND if @index precedes the floor or is in the future. */
 int reg_read_at(struct reg_reader *reader, uint64_t index);

@@ -54,6 +54,8 @@ static inline void mvcc_require_memory(bool ok)
     }
 }
 
+enum { JOURNAL_ROW_SIZE = 1500 }; /* after this many bytes, the next change starts a new row */
+
 /* A row of the journal, which holds changes of one log entry. */
 struct journal_row {
     uint64_t first, last;
@@ -65,6 +67,10 @@ bool journal_at(struct tx *tx, uint64_t number, struct journal_row *out);
 bool journal_at_time(struct tx *tx, int64_t ms, struct journal_row *out);
 /* Find the first row that starts at or after @number. */
 bool journal_from(struct tx *tx, uint64_t number, struct journal_row *out);
+/* Return the first recorded change of the log entry that has the change @number. A change that the
+ * journal lacks belongs to the previous row. An entry that ends with a full row cannot be told from
+ * the next one if both have the same time. */
+uint64_t journal_entry_start(struct tx *tx, uint64_t number);
 /* Return the nearest number in the journal from @number on in the given direction, or 0. */
 uint64_t journal_seek(struct tx *tx, uint64_t number, bool backward);
 

@@ -46,6 +46,20 @@ bool journal_from(struct tx *tx, uint64_t number, struct journal_row *out)
     return find_stored(tx, number, false, out) || mvcc_tail_find(tx, number, false, out);
 }
 
+uint64_t journal_entry_start(struct tx *tx, uint64_t number)
+{
+    struct journal_row row;
+    struct journal_row previous;
+    if (!journal_at(tx, number, &row)) {
+        return number;
+    }
+    while (row.first > 0 && journal_at(tx, row.first - 1, &previous) && previous.ms == row.ms &&
+           rd_left(&previous.items) > JOURNAL_ROW_SIZE) {
+        row = previous;
+    }
+    return row.first;
+}
+
 /* Times never decrease, so this is a binary search over the numbers. */
 bool journal_at_time(struct tx *tx, int64_t ms, struct journal_row *out)
 {

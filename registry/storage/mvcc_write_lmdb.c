@@ -18,8 +18,7 @@
 #include "registry/storage/mvcc_lmdb.h"
 
 enum {
-    DELTA_ROWS_MAX = 32,     /* a larger change stores full versions: finding a delta is a scan */
-    JOURNAL_ROW_SIZE = 1500, /* after this many bytes, the next change starts a new row */
+    DELTA_ROWS_MAX = 32, /* a larger change stores full versions: finding a delta is a scan */
     DEFERRED_SIZE_MAX = 256 * 1024,
     RECORD_CHAIN_LENGTH = 12,
     KEY_CHAIN_LENGTH = 64,

@@ -223,6 +223,7 @@ static void cluster_list_add(struct cluster_list *list,
 struct replaced {
     struct cluster_list *list;
     struct route_change change; /* its index is 0 for the routes before a restore */
+    uint64_t before;            /* an index before the log entry of the change */
     struct buf records;
     bool has_imports; /* other services may share the routes, so the table has all services */
     const struct route_table *table;
@@ -315,7 +316,7 @@ static enum instance_fate replaced_find_instance(const struct replaced *old,
     struct reg_check check;
     struct reg_iter it;
     if (!reg_service_find(reader, backend->node, backend->id, &instance) ||
-        instance.create_index >= index || instance.modify_index > index) {
+        instance.create_index > old->before || instance.modify_index > index) {
         return INSTANCE_GONE;
     }
     bool is_steady = is_recent;
@@ -324,15 +325,15 @@ static enum instance_fate replaced_find_instance(const struct replaced *old,
         is_steady = is_steady && check.modify_index <= index;
     }
     reg_iter_end(&it);
-    if (instance.modify_index == index && !is_steady) {
+    const bool is_unchanged = instance.modify_index <= old->before;
+    if (!is_unchanged && !is_steady) {
         return INSTANCE_GONE;
     }
     reg_host_checks(reader, &it, &instance);
     bool passes = !reg_checks_bar(&it, true);
     reg_instance_checks(reader, &it, instance.node, instance.id);
     passes = !reg_checks_bar(&it, true) && passes;
-    return passes ? INSTANCE_STAYS
-                  : (is_recent && instance.modify_index < index ? INSTANCE_FAILING : INSTANCE_GONE);
+    return passes ? INSTANCE_STAYS : (is_recent && is_unchanged ? INSTANCE_FAILING : INSTANCE_GONE);
 }
 
 /* Reduces @u to the instances that still pass. If there are none, the failing ones stay for a short
@@ -368,7 +369,7 @@ static void replaced_add_closed(struct replaced *old, struct gateway_plan *plan,
         return;
     }
     if (!old->has_earlier) {
-        reg_read_earlier(list->r->reader, old->change.index - 1, replaced_read_instances, old);
+        reg_read_earlier(list->r->reader, old->before, replaced_read_instances, old);
     }
     for (unsigned i = 0; i < old->earlier.n_upstreams; i++) {
         if (old->earlier.upstreams[i]->position == u->position) {
@@ -434,6 +435,10 @@ static void cluster_list_add_replaced(struct cluster_list *list,
         if (i > 0 && route_change_order(&old.change, &changes.list.items[i - 1]) == 0) {
             continue;
         }
+        /* A route can have a higher index than the command that has changed it. The index of the
+         * running routes is the end of an entry. */
+        old.before = MAX(reg_index_before_entry(reader, old.change.index),
+                         running_routes < old.change.index ? running_routes : 0);
         if (list->r->server->settings.route_imports) { /* the service may have become a peer */
             reg_read_earlier(reader, old.change.index, replaced_read_routes, &old);
         }

@@ -1,8 +1,11 @@
 """In each order of Envoy's polls, an instance gets requests only with its own restrictions."""
 
+import contextlib
 import itertools
 import random
 import re
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -65,6 +68,45 @@ def test_new_instance_waits_for_its_protected_route(server, mode):
     assert_served_safely(envoy, {BLUE: "open", GREEN: "admin"})
     envoy.settle()
     assert envoy.send("/admin/x") == ([BLUE], OPEN)
+
+
+@contextlib.contextmanager
+def concurrent_writes(node, count):
+    done = threading.Event()
+
+    def write():
+        while not done.is_set():
+            node.put("/v1/kv/other", "x")
+
+    with ThreadPoolExecutor(count) as pool:
+        writers = [pool.submit(write) for _ in range(count)]
+        try:
+            yield
+        finally:
+            done.set()
+    for writer in writers:
+        writer.result()
+
+
+@pytest.mark.ci
+def test_instance_that_shares_a_log_entry_waits_for_its_protected_route(server):
+    """The route gets the index of the entry's last command, which follows the registration."""
+    node = server()
+    start(node, "open", BLUE)
+    envoy = Envoy(node)
+
+    def has_shared_an_entry():
+        start(node, "admin", GREEN)
+        registered = max(each["ModifyIndex"] for each in node.get("/v1/catalog/service/web"))
+        published = max(each["ModifyIndex"] for each in node.get("/v1/routes"))
+        envoy.poll("clusters")
+        assert envoy.send("/admin/x") == ([BLUE], OPEN)
+        stop(node, GREEN)
+        envoy.settle()
+        return published > registered
+
+    with concurrent_writes(node, 8):
+        until("a registration with a later write in its entry", has_shared_an_entry)
 
 
 @pytest.mark.ci
