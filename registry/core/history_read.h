@@ -20,8 +20,8 @@ void reg_history(struct reg_reader *reader, struct reg_history *out);
 uint64_t reg_index_at(struct reg_reader *reader, int64_t ms);
 /* Return the time of the change @index, or 0 if it precedes the floor. */
 int64_t reg_time_of(struct reg_reader *reader, uint64_t index);
-/* Return an index before the log entry of the change @index, usually the last one. The result is
- * never below the floor. */
+/* Return the last index before the log entry of the change @index, or an earlier index if the
+ * entry's start is unknown. The result is never below the floor. */
 uint64_t reg_index_before_entry(struct reg_reader *reader, uint64_t index);
 /* Show the state as of @index until reg_read_end(). The indexes of resources are capped at @index.
  * Returns E_NOTFOUND if @index precedes the floor or is in the future. */

@@ -68,8 +68,8 @@ bool journal_at_time(struct tx *tx, int64_t ms, struct journal_row *out);
 /* Find the first row that starts at or after @number. */
 bool journal_from(struct tx *tx, uint64_t number, struct journal_row *out);
 /* Return the first recorded change of the log entry that has the change @number. A change that the
- * journal lacks belongs to the previous row. An entry that ends with a full row cannot be told from
- * the next one if both have the same time. */
+ * journal lacks is treated as part of the previous row, even if that is of an earlier entry. An
+ * entry that ends with a full row cannot be distinguished from a next one with the same time. */
 uint64_t journal_entry_start(struct tx *tx, uint64_t number);
 /* Return the nearest number in the journal from @number on in the given direction, or 0. */
 uint64_t journal_seek(struct tx *tx, uint64_t number, bool backward);

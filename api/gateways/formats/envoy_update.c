@@ -227,7 +227,7 @@ struct replaced {
     struct buf records;
     bool has_imports; /* other services may share the routes, so the table has all services */
     const struct route_table *table;
-    struct gateway_plan earlier; /* with the instances before the change */
+    struct gateway_plan earlier; /* with the instances at the index `before` */
     bool has_earlier;
 };
 
@@ -303,9 +303,9 @@ static void replaced_read_instances(void *arg)
 
 enum instance_fate { INSTANCE_GONE, INSTANCE_FAILING, INSTANCE_STAYS };
 
-/* An instance that has registered since the change may need the new restrictions. If it has made
- * the change itself and has passed ever since, Envoy has it already, and it stays for a short time.
- */
+/* An instance that has registered after old->before may need the new restrictions. If the log entry
+ * of the change has only updated the instance, and it has passed ever since, Envoy has it already.
+ * It then stays for a short time. */
 static enum instance_fate replaced_find_instance(const struct replaced *old,
                                                  const struct route_backend *backend)
 {
@@ -357,7 +357,7 @@ static void replaced_filter(const struct replaced *old, struct planned_upstream 
     u->n_backups = n - u->n_backends;
 }
 
-/* Adds the cluster of @plan at @position, without the instances that have come since the change. */
+/* Adds the cluster of @plan at @position, without the instances that came after old->before. */
 static void replaced_add_closed(struct replaced *old, struct gateway_plan *plan, unsigned position)
 {
     struct cluster_list *list = old->list;

@@ -233,7 +233,7 @@ static void read_park(struct request *r, struct group *g, const struct read_opti
         index = group_index(g);
     }
     if (r->pub.who != NULL && !authorize_holds(r)) {
-        deadline_ms = 0; /* read_recheck_rights() may have passed during a long read */
+        deadline_ms = 0; /* read_recheck_rights() may have run before @r became a waiter */
     }
     waiter_park(g, &x->waiter, index, deadline_ms);
     x->request = NULL;

@@ -184,7 +184,7 @@ static void a_change_while_it_is_looked_at_is_not_missed(void **state)
     (void)state;
     char line[128];
     uint64_t index = test_api_put_many(&t, "m/");
-    (void)test_api_put_many(&t, "n/"); /* the log of recent writes can no longer give the index of m/ */
+    (void)test_api_put_many(&t, "n/"); /* the log of recent writes now lacks the index of m/ */
     (void)snprintf(line, sizeof line, "GET /v1/kv/m/?keys&separator=/&wait=10m&index=%llu",
                    (unsigned long long)index);
     test_client_send(&c, line);
