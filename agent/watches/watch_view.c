@@ -101,7 +101,6 @@ int watch_view_ask(struct watch_view *v,
 {
     if (v->has_delivered) {
         wait_s = WAIT_AFTER_HANDLER_S;
-        v->has_delivered = false;
     }
     struct buf b = BUF_INIT;
     buf_add_str(&b, path);
@@ -117,6 +116,7 @@ int watch_view_ask(struct watch_view *v,
     int rc = buf_ok(&b) ? http_call(c, "GET", b.p, slice_of(NULL, 0), a, e)
                         : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     buf_fini(&b);
+    v->has_delivered = v->has_delivered && (rc != 0 || a->status >= 500);
     /* What is not there can be waited for only by an index. */
     bool missing = rc == 0 && a->status == 404 && a->index > 0;
     if (rc == 0 && a->status != 200 && !missing) {

@@ -12,7 +12,7 @@ struct watch_view { /* all zero: nothing yet */
     char hash[HTTP_HASH_SIZE]; /* in place of the index, where answers have one */
     uint64_t seen;             /* hash of the last result */
     bool any;                  /* there was one */
-    bool has_delivered;        /* a handler has run since the last query */
+    bool has_delivered;        /* a handler has run since the last response below 500 */
     /* The owner sets this for a handler of events, which receives each event once. Events that were
      * fired before the first result are not delivered. */
     bool delivers_events;

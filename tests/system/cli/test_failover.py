@@ -214,6 +214,21 @@ def test_watch_is_repeated_when_the_probe_reports_a_silent_server(server):
         assert all(queries.acquire(timeout=WAIT_S) for _ in range(2))
 
 
+def test_watch_repeats_its_short_wait_after_a_failure(server):
+    """Only a response shows whether the permissions changed while the handler ran."""
+    waits = []
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            waits.extend(self.path.split("&wait=")[1:])
+            status = b"503 Unavailable" if len(waits) == 1 else b"200 OK"
+            self.wfile.write(b"HTTP/1.1 %s\r\nX-Consul-Index: 5\r\n\r\n{}\n" % status)
+
+    with command_behind(Handler, server(), "watch", "-type=services", "true"):
+        until("the third blocking query", lambda: len(waits) >= 3, WAIT_S)
+    assert waits[:3] == ["1s", "1s", "60s"]
+
+
 @pytest.mark.long
 def test_overdue_blocking_query_is_abandoned(server):
     """Behind a load balancer, the probes succeed although the query is at a frozen server."""
