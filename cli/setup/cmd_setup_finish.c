@@ -227,6 +227,15 @@ static enum finish_result finish_try_dns_token(struct finish *finish)
     return finish_create_dns_token(finish->call, secret) ? FINISH_DONE : FINISH_FAILED;
 }
 
+/* Returns the token with which the command runs, or NULL. */
+static const char *finish_own_token(struct cli_call *call)
+{
+    struct buf *text = cli_buf(call);
+    return credentials_add_token(call->client.credentials, "", "", text) && buf_ok(text)
+               ? cli_sprintf(call, "%.*s", SLICE_ARGS(buf_slice(text)))
+               : NULL;
+}
+
 /* Returns the secret of the operator token, or NULL after an error. @text is the content of @path,
  * or NULL if that file does not exist. */
 static const char *finish_ensure_operator_token(struct cli_call *call,
@@ -239,7 +248,8 @@ static const char *finish_ensure_operator_token(struct cli_call *call,
         cli_own(call, json_pack("{s:s,s:[{s:s}]}", "Description", "Operator (rollcall setup)",
                                 "Policies", "ID", SETUP_MANAGEMENT_POLICY));
     struct setup_token token;
-    if (!setup_token_ensure(call, wanted, known, &token) ||
+    /* The servers may not return the secret, but the command often runs with the operator token. */
+    if (!setup_token_ensure(call, wanted, saved.len > 0 ? known : finish_own_token(call), &token) ||
         cli_println("%s the operator token %s", token.is_new ? "Created" : "Kept",
                     token.accessor) != 0) {
         return NULL;

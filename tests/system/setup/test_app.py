@@ -332,6 +332,9 @@ def test_repeat_without_readable_secrets(site):
     host.output("rollcall setup app -service=orders")
     assert f"Kept {APPS}/orders.env" in host.output("rollcall setup app -service=orders")
     assert "do not return its secret" in host.error("rollcall setup app -service=orders -out=a.env")
+    assert "do not return its secret" in host.error("rollcall setup finish -token-out=copy.token")
+    assert "Wrote copy.token" in host.operator("setup finish -token-out=copy.token")
+    assert host.path("copy.token").read_text().strip() == site.token
 
 
 def test_client_certificate_from_an_offline_ca(site):
