@@ -112,6 +112,16 @@ static void encode_flags(struct json *j, bool reports_each_index, bool lists_ins
     }
 }
 
+/* Returns true if @in holds back a change that another updater of the gateway has applied according
+ * to @was. A hold of removals has the index 0, because it concerns no change of routes. */
+static bool report_waits_for_applied_change(const struct report_in *in,
+                                            const struct gateway_record *was)
+{
+    return in->waiting != NULL && in->index > 0 && in->index < in->waiting->index &&
+           was->raw[REPORT_WAITING].len == 0 &&
+           report_index(was->raw[REPORT_INDEX]) >= in->waiting->index;
+}
+
 /* @stored: the key as it is now; its value may be empty. */
 static void encode_report(struct buf *out,
                           const struct report_in *in,
@@ -143,6 +153,8 @@ static void encode_report(struct buf *out,
     if (in->waiting != NULL && was.raw[REPORT_RELEASED].len > 0) {
         json_key(&j, report_members[REPORT_RELEASED]); /* it has not heard of that yet */
         json_raw(&j, was.raw[REPORT_RELEASED]);
+    } else if (report_waits_for_applied_change(in, &was)) {
+        json_emit(&j, "?:?", J(report_members[REPORT_RELEASED]), J(in->waiting->index));
     }
     json_obj_end(&j);
 }
