@@ -246,14 +246,17 @@ test-long: quick-deps
 	@tests/run $(or $(PART:%=long-%),long)
 
 # Earlier releases, from the git history, for the tests of mixed clusters. A source archive has no history.
-PREVIOUS_RELEASE := 182f389a
+PREVIOUS_RELEASE := 16c3a9d7
+RELEASE_0_3      := 182f389a
 RELEASE_0_2      := 0d5caf42
 OLDER_RELEASE    := 8d10c126
 release_arguments = -C $(B)/releases/$(1) WARN= LAST_CFLAGS='-O0 -g0 -U_FORTIFY_SOURCE' \
                     REVISION="$$(git log -1 --abbrev=8 --format='%h %cI' $(1))"
-.PHONY: previous-release release-0.2 older-release older-deb
+.PHONY: previous-release release-0.3 release-0.2 older-release older-deb
 previous-release: $(if $(wildcard .git),$(B)/releases/$(PREVIOUS_RELEASE)/build/rollcall)
 	$(if $<,$(Q)cp -f $< $(B)/releases/previous)
+release-0.3: $(if $(wildcard .git),$(B)/releases/$(RELEASE_0_3)/build/rollcall)
+	$(if $<,$(Q)cp -f $< $(B)/releases/0.3)
 release-0.2: $(if $(wildcard .git),$(B)/releases/$(RELEASE_0_2)/build/rollcall)
 	$(if $<,$(Q)cp -f $< $(B)/releases/0.2)
 older-release: $(if $(wildcard .git),$(B)/releases/$(OLDER_RELEASE)/build/rollcall)

@@ -4,7 +4,7 @@
 
 #include "revision.h" /* made by the Makefile: ROLLCALL_REVISION, ROLLCALL_BUILD_DATE (RFC 3339) */
 
-#define ROLLCALL_VERSION "0.4.0"
+#define ROLLCALL_VERSION "0.5.0"
 /* The releases that do not announce their version all have this one. */
 #define ROLLCALL_FIRST_VERSION "0.1.0"
 /* The API that clients meet, and are told of unless `consul_version` names another. */

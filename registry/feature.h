@@ -136,7 +136,10 @@ enum {
     FEATURE_WAN_STALE_INDEX = 15,     /* a WAN heartbeat says how current its server's store is */
     FEATURE_RESERVED_INDEXES = 15,    /* the servers skip an index that a client agent has shown */
 
-    FEATURE_VERSION = 15 /* of this program: the highest value above */
+    FEATURE_REVOKED_TOKENS = 16, /* a deleted token is not created again */
+    FEATURE_KEPT_HISTORY = 16,   /* history and undo copies survive a purge and a large restore */
+
+    FEATURE_VERSION = 16 /* of this program: the highest value above */
 };
 
 /* Returns true if a cluster with the version @active waits for a finalization. A new cluster has no

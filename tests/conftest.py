@@ -134,6 +134,12 @@ def previous_binary():
 
 
 @pytest.fixture(scope="session")
+def binary_0_3():
+    """The program of Rollcall 0.3.0, which has feature version 14."""
+    return earlier_release("0.3")
+
+
+@pytest.fixture(scope="session")
 def binary_0_2():
     """The program of Rollcall 0.2.0, which has feature version 13."""
     return earlier_release("0.2")

@@ -60,6 +60,8 @@ static const struct {
     {FEATURE_SNAPSHOT_AGENTS, "Status reports of snapshot agents"},
     {FEATURE_WAN_STALE_INDEX, "Lookups that use the newest data of a datacenter without a leader"},
     {FEATURE_RESERVED_INDEXES, "Indexes of client agents that stay valid after their restart"},
+    {FEATURE_REVOKED_TOKENS, "Deleted tokens that stay deleted after a restore or a restart"},
+    {FEATURE_KEPT_HISTORY, "History and undo copies that survive a purge and a large restore"},
 };
 
 /* Returns the release whose feature version is @version, or "". */
@@ -74,7 +76,10 @@ static const char *upgrade_release_of(uint8_t version)
     if (version == FEATURE_FILE_VERSIONS) {
         return "0.2.0";
     }
-    return version == FEATURE_REGISTRATION_INDEX ? "0.3.0" : "";
+    if (version == FEATURE_REGISTRATION_INDEX) {
+        return "0.3.0";
+    }
+    return version == FEATURE_STABLE_OWNER ? "0.4.0" : "";
 }
 
 static void upgrade_put_features(struct json *j, uint8_t active)

@@ -139,7 +139,7 @@ spec:
                     app.kubernetes.io/name: rollcall
       containers:
         - name: rollcall
-          image: "rollcall:0.4.0"
+          image: "rollcall:0.5.0"
           imagePullPolicy: IfNotPresent
           args:
             - agent

@@ -8,7 +8,8 @@ from tests.support.harness import until
 STATUS = "/v1/operator/upgrade"
 FINALIZE = "/v1/operator/upgrade/finalize"
 ARCHIVES = Path(__file__).parents[1] / "system/storage/data"
-PREVIOUS_VERSION = 14  # the feature version of previous_binary
+PREVIOUS_VERSION = 15  # the feature version of previous_binary
+VERSION_0_3 = 14  # that of binary_0_3
 VERSION_0_2 = 13  # that of binary_0_2
 OLDER_VERSION = 12  # that of older_binary
 

@@ -60,6 +60,7 @@ BUILDS = {
     "replay": "replay-bins UNIT_TREE={tree_name}",
     "print-config": "{tree}/print-config",
     "previous": "previous-release",
+    "0.3": "release-0.3",
     "0.2": "release-0.2",
     "older": "older-release",
     "tsan": "tsan-bins",
@@ -70,6 +71,7 @@ FIXTURE_BUILDS = {
     "replay_programs": "replay",
     "config_printer": "print-config",
     "previous_binary": "previous",
+    "binary_0_3": "0.3",
     "binary_0_2": "0.2",
     "older_binary": "older",
 }
