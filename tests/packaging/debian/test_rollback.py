@@ -17,6 +17,7 @@ from tests.support.releases import (
     PREVIOUS_VERSION,
     STATUS,
     VERSION_0_2,
+    VERSION_0_3,
     finalize,
     switch,
 )
@@ -158,11 +159,12 @@ def assert_refuses_to_start(node, program):
     node.binary = own_program
 
 
-@pytest.fixture(params=[PREVIOUS_VERSION, VERSION_0_2, OLDER_VERSION])
-def earlier(request, previous_binary, binary_0_2, older_binary):
+@pytest.fixture(params=[PREVIOUS_VERSION, VERSION_0_3, VERSION_0_2, OLDER_VERSION])
+def earlier(request, previous_binary, binary_0_3, binary_0_2, older_binary):
     """The program and the feature version of an earlier release."""
     programs = {
         PREVIOUS_VERSION: previous_binary,
+        VERSION_0_3: binary_0_3,
         VERSION_0_2: binary_0_2,
         OLDER_VERSION: older_binary,
     }

@@ -318,8 +318,8 @@ def test_agent_with_a_laxer_default_policy_hides_the_output(leader, client_agent
 
 
 @pytest.mark.ci
-def test_alias_of_the_previous_release_on_a_server(server, binary, previous_binary):
-    leader = server(acl=True, binary=previous_binary)
+def test_alias_of_the_previous_release_on_a_server(server, binary, binary_0_3):
+    leader = server(acl=True, binary=binary_0_3)
     team = Team(leader)
     set_target(leader, "warning", "private-1")
     team.register(leader)
@@ -335,7 +335,7 @@ def test_alias_of_the_previous_release_on_a_server(server, binary, previous_bina
     team.register(leader)  # the token is not stored before the finalization
     set_target(leader, "critical", "private-2")
     wait_hidden(leader, "critical", NO_TOKEN)
-    restart_with(previous_binary)
+    restart_with(binary_0_3)
     set_target(leader, "warning", "private-3")
     wait_alias(leader, "warning", "private-3")
 
@@ -347,9 +347,9 @@ def test_alias_of_the_previous_release_on_a_server(server, binary, previous_bina
 
 
 @pytest.mark.ci
-def test_alias_of_the_previous_release_on_an_agent(server, client_agent, binary, previous_binary):
-    leader = server(acl=True, binary=previous_binary)
-    agent = start_agent(client_agent, leader, binary=previous_binary)
+def test_alias_of_the_previous_release_on_an_agent(server, client_agent, binary, binary_0_3):
+    leader = server(acl=True, binary=binary_0_3)
+    agent = start_agent(client_agent, leader, binary=binary_0_3)
     team = Team(leader)
     set_target(leader, "passing")
     team.register(agent)

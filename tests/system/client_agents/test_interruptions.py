@@ -155,10 +155,10 @@ def test_connected_agent_obeys_the_catalog_api(leader, agent):
 
 @pytest.mark.ci
 @pytest.mark.parametrize("old", ["agent", "server"])
-def test_catalog_api_is_obeyed_without_receipts(server, client_agent, previous_binary, old):
+def test_catalog_api_is_obeyed_without_receipts(server, client_agent, binary_0_3, old):
     leader = server(start=False)
     agent = client_agent(leader, start=False)
-    (agent if old == "agent" else leader).binary = str(previous_binary)
+    (agent if old == "agent" else leader).binary = str(binary_0_3)
     leader.start()
     start(agent)
     populate(agent)

@@ -29,9 +29,9 @@ def wait_listed(node, agent):
     until("the agent's node", lambda: {check["Status"] for check in node.get(path)} == {"passing"})
 
 
-def test_an_upgraded_agent_learns_the_split(server, client_agent, binary, previous_binary):
+def test_an_upgraded_agent_learns_the_split(server, client_agent, binary, binary_0_3):
     leader = server()
-    agent = client_agent(leader, binary=previous_binary)
+    agent = client_agent(leader, binary=binary_0_3)
     register_all(leader)
     set_split(leader, 100, 0)
     before = agent.request("GET", LOOKUP)
@@ -46,7 +46,7 @@ def test_an_upgraded_agent_learns_the_split(server, client_agent, binary, previo
 
 @pytest.mark.parametrize("has_servers", [True, False])
 def test_a_split_does_not_return_after_the_previous_release(
-    server, client_agent, binary, previous_binary, has_servers
+    server, client_agent, binary, binary_0_3, has_servers
 ):
     leader = server()
     agent = client_agent(leader)
@@ -55,7 +55,7 @@ def test_a_split_does_not_return_after_the_previous_release(
     assert look_up(agent) == ROLLED_BACK
     agent.stop()
     (agent.data_dir / "local-state.bin").unlink(missing_ok=True)  # the old release rejects it
-    agent.binary = str(previous_binary)
+    agent.binary = str(binary_0_3)
     agent.start()
     leader.delete(SPLIT)
     assert look_up(agent, "&consistent") == UNSPLIT
@@ -69,13 +69,13 @@ def test_a_split_does_not_return_after_the_previous_release(
 
 
 def test_an_old_agent_blocks_the_option_at_every_server(
-    cluster, client_agent, binary, previous_binary
+    cluster, client_agent, binary, binary_0_3
 ):
     servers = cluster(acl=True)
     leader = servers.leader()
     tokens = {"acl": {"tokens": {"agent": leader.token}}}
     client_agent(servers, acl=True, config=tokens, name="current")
-    old = client_agent(servers, acl=True, config=tokens, name="old", binary=previous_binary)
+    old = client_agent(servers, acl=True, config=tokens, name="old", binary=binary_0_3)
     register_all(leader)
     wait_listed(leader, old)
     for node in servers:
@@ -101,13 +101,13 @@ def test_an_old_agent_blocks_the_option_at_every_server(
     until("the option", lambda: leader.request("PUT", SPLIT, document(95, 5)).status == 200)
 
 
-def test_each_command_warns_of_an_old_agent(server, client_agent, binary, previous_binary):
+def test_each_command_warns_of_an_old_agent(server, client_agent, binary, binary_0_3):
     leader = server()
     register_all(leader)
     assert leader.put(SPLIT, document(95, 5))
     assert leader.get(SPLIT)["Warnings"] == leader.get("/v1/routes/splits")[0]["Warnings"]
     index = leader.request("GET", SPLIT).headers["X-Consul-Index"]
-    old = client_agent(leader, name="old", binary=previous_binary)
+    old = client_agent(leader, name="old", binary=binary_0_3)
     wait_listed(leader, old)
 
     warning = "Lookups at 1 client agent (old) ignore splits"
@@ -125,13 +125,13 @@ def test_each_command_warns_of_an_old_agent(server, client_agent, binary, previo
 
 
 def test_an_old_agent_that_connects_later_is_reported(
-    server, client_agent, binary, previous_binary
+    server, client_agent, binary, binary_0_3
 ):
     leader = server()
     client_agent(leader, name="current")
     register_all(leader)
     assert leader.put(SPLIT, document(95, 5))
-    old = client_agent(leader, name="old", binary=previous_binary)
+    old = client_agent(leader, name="old", binary=binary_0_3)
     problem = wait_problem(leader, "split_ignored", Subject="old")
     assert "client agent old" in problem["Cause"] and "Upgrade" in problem["NextStep"]
     assert [each["Condition"] for each in problems(leader)].count("split_ignored") == 1

@@ -37,8 +37,8 @@ def report_has_indexes(node):
     return "WaitingIndex" in node.get("/v1/kv/rollcall/gateways/edge?raw&consistent")
 
 
-def test_deadlines_wait_for_the_finalization(cluster, binary, previous_binary):
-    servers = cluster(binary=previous_binary, config={"external_probe": False})
+def test_deadlines_wait_for_the_finalization(cluster, binary, binary_0_3):
+    servers = cluster(binary=binary_0_3, config={"external_probe": False})
     old, new, _ = servers
 
     def switch_to(program, *nodes):
@@ -60,7 +60,7 @@ def test_deadlines_wait_for_the_finalization(cluster, binary, previous_binary):
     switch_to(binary, old, servers[2])
     maintain(new, "upgraded", Duration="1h")
     expected["upgraded"] = False
-    switch_to(previous_binary, old)
+    switch_to(binary_0_3, old)
     assert periods(old) == expected and not report_has_indexes(old)
     compare_state_hashes(servers)
 

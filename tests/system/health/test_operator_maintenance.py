@@ -315,10 +315,10 @@ def test_stopped_instance_in_maintenance_causes_no_writes(server):
     until("the removal", lambda: not instance.checks())
 
 
-def test_maintenance_replaces_the_drain_at_an_older_agent(server, client_agent, previous_binary):
+def test_maintenance_replaces_the_drain_at_an_older_agent(server, client_agent, binary_0_3):
     node = server()
     client = client_agent(node, start=False)
-    client.binary = str(previous_binary)
+    client.binary = str(binary_0_3)
     client.start()
     instance = Instance(Site([node, node], client), "client")
     instance.switch("true", DRAIN)

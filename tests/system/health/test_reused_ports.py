@@ -216,9 +216,9 @@ def test_service_that_a_reboot_restores_needs_a_confirmation(server, client_agen
     web.confirm(agent)
 
 
-def test_older_server_keeps_no_program_critical(cluster, previous_binary, instance):
+def test_older_server_keeps_no_program_critical(cluster, binary_0_3, instance):
     servers = cluster(start=False)
-    servers[1].binary = str(previous_binary)
+    servers[1].binary = str(binary_0_3)
     servers.start()
     web = instance(servers[0], servers[2], "web", ADDRESS)
     web.read(servers[1])
@@ -251,14 +251,14 @@ def test_command_confirms_a_program_that_starts_slowly(server, client_agent, sta
 
 
 @pytest.mark.parametrize("older", ["server", "client agent"])
-def test_command_with_the_previous_release(server, client_agent, previous_binary, start, older):
+def test_command_with_the_previous_release(server, client_agent, binary_0_3, start, older):
     node = server(start=False)
     if older == "server":
-        node.binary = str(previous_binary)
+        node.binary = str(binary_0_3)
     node.start()
     agent = client_agent(node, start=False)
     if older == "client agent":
-        agent.binary = str(previous_binary)
+        agent.binary = str(binary_0_3)
     agent.start()
     with socket.create_server(("127.0.0.1", 0)) as target:
         address = target.getsockname()

@@ -286,8 +286,8 @@ def test_manual_preview_needs_the_scopes_of_production_for_each_method(server, c
 
 
 @pytest.mark.ci
-def test_guards_and_previews_wait_for_the_feature_version(server, binary, previous_binary):
-    node = server(binary=previous_binary)
+def test_guards_and_previews_wait_for_the_feature_version(server, binary, binary_0_3):
+    node = server(binary=binary_0_3)
     start(node, "v1", PROTECTED)
     split(node, v1=100, v2=0)
     start(node, "v2", "/* auth=none", revision=1)
@@ -304,11 +304,11 @@ def test_guards_and_previews_wait_for_the_feature_version(server, binary, previo
 
 
 @pytest.mark.ci
-def test_both_releases_merge_equally_until_finalized(cluster, binary, previous_binary, seed):
+def test_both_releases_merge_equally_until_finalized(cluster, binary, binary_0_3, seed):
     def routes_of(node):
         return [node.get(f"/v1/routes{path}?stale") for path in ("", "/errors")]
 
-    nodes = cluster(binary=previous_binary)
+    nodes = cluster(binary=binary_0_3)
     nodes[2].binary = str(binary)
     nodes[2].restart()
     nodes.leader()

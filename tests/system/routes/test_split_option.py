@@ -78,8 +78,8 @@ def test_the_option_must_be_a_boolean(server):
 
 
 @pytest.mark.ci
-def test_the_option_waits_for_the_feature_version(server, binary, previous_binary):
-    node = with_canary(server(binary=previous_binary))
+def test_the_option_waits_for_the_feature_version(server, binary, binary_0_3):
+    node = with_canary(server(binary=binary_0_3))
     node.binary = str(binary)
     arguments = ("-lookups", SERVICE, "stable=95", "canary=5")
     assert "applies only to gateways" in split(node, *arguments, status=1)

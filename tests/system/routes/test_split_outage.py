@@ -134,8 +134,8 @@ def test_restore_announces_splits_from_a_pipe(server, path):
 
 
 @pytest.mark.ci
-def test_restore_at_a_server_without_the_dry_run(server, binary, previous_binary, tmp_path):
-    node = with_blue_and_green(server(binary=previous_binary))
+def test_restore_at_a_server_without_the_dry_run(server, binary, binary_0_3, tmp_path):
+    node = with_blue_and_green(server(binary=binary_0_3))
     node.put("/v1/kv/large", os.urandom(400_000))
     node.output("snapshot", "save", tmp_path / "backup")
     set_split(node, blue=0, green=100)
@@ -148,9 +148,9 @@ def test_restore_at_a_server_without_the_dry_run(server, binary, previous_binary
 
 
 @pytest.mark.ci
-def test_previous_release_applies_a_skipped_split(cluster, previous_binary, tmp_path):
+def test_previous_release_applies_a_skipped_split(cluster, binary_0_3, tmp_path):
     old, new = servers = cluster(size=2, start=False)
-    old.binary = str(previous_binary)
+    old.binary = str(binary_0_3)
     servers.start()
     until("splits", lambda: new.request("PUT", SPLIT + "?force", document(blue=100)).status == 200)
     with_blue_and_green(new).output("snapshot", "save", tmp_path / "backup")

@@ -231,9 +231,9 @@ def test_reports_continue_during_a_migration(server, tmp_path):
 
 @pytest.mark.ci
 def test_an_agent_reports_after_the_servers_upgrade(
-    server, binary, previous_binary, start_agent, tmp_path
+    server, binary, binary_0_3, start_agent, tmp_path
 ):
-    node = server(binary=previous_binary, acl=True)
+    node = server(binary=binary_0_3, acl=True)
     start_agent(node, "-interval=1h", f"-token={node.create_token(SAVE_RULES)}")
     until("a snapshot", lambda: "Saved snapshot" in (tmp_path / "agent.log").read_text())
     assert "older than 0.4.0" in (tmp_path / "agent.log").read_text()

@@ -159,9 +159,9 @@ def test_a_stream_is_a_consumer_and_follows_only_a_split_for_lookups(node, agent
 
 
 def test_streams_are_http_consumers_until_the_upgrade_is_finalized(
-    cluster, client_agent, binary, previous_binary
+    cluster, client_agent, binary, binary_0_3
 ):
-    servers = cluster(size=2, binary=previous_binary)
+    servers = cluster(size=2, binary=binary_0_3)
     old, new = servers
     register(old, "orders-1")
     new.config = with_xds(new.config)
