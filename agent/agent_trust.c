@@ -10,6 +10,7 @@
 
 #include "agent/authority.h"
 #include "agent/config/config_exposed.h"
+#include "agent/peer_admission.h"
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "cluster/certificates/holder.h"
@@ -20,6 +21,7 @@ struct agent_trust {
     struct agent_trust_options options;
     struct cluster_trust cluster;
     /* Of a server: */
+    struct peer_admission *admission;
     struct tls_identity *listener;
     bool listener_refuses_files; /* it keeps earlier ones */
     struct cluster_trust wan;
@@ -160,6 +162,7 @@ static int trust_open_wan(struct agent_trust *trust, struct errmsg *e)
         return 0;
     }
     trust->wan.keys = trust->server_key.ring != NULL ? trust->server_key.ring : trust->options.keys;
+    trust->wan.filter = peer_admission_wan(trust->admission);
     trust_set_wan_name_check(trust, c);
     trust->cluster.wan = &trust->wan;
     return tls_identity_new(&trust->wan.tls, &settings, e);
@@ -167,7 +170,19 @@ static int trust_open_wan(struct agent_trust *trust, struct errmsg *e)
 
 static int trust_open_server(struct agent_trust *trust, struct errmsg *e)
 {
-    const struct tls_settings settings = trust_listener_settings(trust->options.config);
+    const struct agent_trust_options *options = &trust->options;
+    const struct tls_settings settings = trust_listener_settings(options->config);
+    trust->admission = peer_admission_new(&(struct peer_admission_options){
+        .config = options->config,
+        .http = options->http,
+        .https = options->https,
+        .store = options->store,
+        .acl = options->acl,
+    });
+    if (trust->admission == NULL) {
+        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    trust->cluster.filter = peer_admission_lan(trust->admission);
     int rc = tls_identity_new(&trust->listener, &settings, e);
     if (rc != 0) {
         err_prefix(e, "tls.internal_rpc");
@@ -271,6 +286,7 @@ void agent_trust_close(struct agent_trust *trust)
     }
     certificate_signer_free(trust->cluster.signer);
     certificate_holder_free(trust->cluster.holder);
+    peer_admission_free(trust->admission);
     tls_identity_free(trust->listener);
     tls_identity_free(trust->wan.tls);
     buf_fini(&trust->dns_names);
@@ -289,6 +305,7 @@ struct trust agent_trust_for_raft(struct agent_trust *trust)
         .tls = trust->options.identities->rpc,
         .keys = trust->options.keys,
         .server_key = trust->server_key.ring != NULL ? &trust->server_key : NULL,
+        .filter = trust->cluster.filter,
     };
 }
 
@@ -308,6 +325,9 @@ int agent_trust_reload(struct agent_trust *trust, const struct config *fresh, st
     if (rc == 0) {
         trust->listener_refuses_files = false;
         trust_set_wan_name_check(trust, fresh);
+    }
+    if (rc == 0 && trust->admission != NULL) {
+        peer_admission_reload(trust->admission, fresh);
     }
     return rc;
 }

@@ -6,6 +6,7 @@
 #ifndef AGENT_AGENT_TRUST_H_
 #define AGENT_AGENT_TRUST_H_
 
+#include "agent/config/address.h"
 #include "agent/identities.h"
 #include "agent/server_keys.h"
 #include "agent/settings/config.h"
@@ -25,6 +26,7 @@ struct agent_trust_options {
     /* Only on a server: */
     struct reg *store;
     struct server_keys *server_keys;
+    const struct addresses *http, *https; /* at which the HTTP API listens */
 };
 
 /* On a server, it must run before replication starts. Errors name the setting or the file. */
@@ -41,7 +43,8 @@ struct trust agent_trust_for_raft(struct agent_trust *trust);
 /* Returns the warning that a server logs when the first client agent connects, or NULL. */
 const char *agent_trust_insecure(const struct agent_trust *trust);
 
-/* Applies the TLS settings of @fresh. After an error the previous settings stay in use. */
+/* Applies the TLS and admission settings of @fresh. After an error the previous settings stay in
+ * use. */
 int agent_trust_reload(struct agent_trust *trust, const struct config *fresh, struct errmsg *e);
 /* Reads certificate files again if they have changed. Call it with identities_refresh(). */
 void agent_trust_refresh(struct agent_trust *trust);

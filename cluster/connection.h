@@ -38,6 +38,7 @@ struct cluster_trust {
     struct keyring *keys;
     struct certificate_signer *signer; /* of a server with auto_encrypt.allow_tls */
     struct certificate_holder *holder; /* of a client agent with auto_encrypt.tls */
+    const struct peer_filter *filter;  /* of a server */
     const struct cluster_trust *wan;   /* of a server: the credentials for the WAN purposes */
     /* In those, with verify_server_hostname: "consul.". A reload can change it. */
     const char *_Atomic server_domain;
@@ -116,6 +117,9 @@ int64_t cluster_conn_losses(const struct cluster_conn *conn);
  * each heartbeat. */
 void cluster_conn_maintain(struct cluster_conn *conn);
 
+/* Returns 0 if this server admits the peer, or E_DENIED. @is_member is true if the peer has named
+ * the ID of a cluster that this server knows. */
+int cluster_conn_check_peer(const struct cluster_conn *conn, bool is_member, struct errmsg *e);
 /* Returns the node name in the peer's automatic certificate, or "" if it has none. */
 const char *cluster_conn_certified_node(const struct cluster_conn *conn);
 /* Returns 0 unless the peer's certificate must be one of a server of @datacenter, and is not. */

@@ -182,6 +182,10 @@ static int accept_on_hello(struct cluster_conn *conn, struct slice payload, stru
     if (payload.len > 0 && certificate_request_decode(payload, &request) != 0) {
         return err_set(e, E_PROTO, "malformed certificate request");
     }
+    /* A forbidden address gets no certificate and no keys. The owner checks the membership. */
+    if (cluster_conn_check_peer(conn, true, e) != 0) {
+        return accept_refuse(conn, e);
+    }
     if (accept_certify(conn, payload.len > 0 ? &request : NULL, &grant, e) != 0 &&
         (conn->flags & HANDSHAKE_TLS_REQUIRED) != 0) {
         buf_fini(&grant);

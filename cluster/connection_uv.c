@@ -330,6 +330,13 @@ void cluster_conn_maintain(struct cluster_conn *conn)
     }
 }
 
+int cluster_conn_check_peer(const struct cluster_conn *conn, bool is_member, struct errmsg *e)
+{
+    const bool is_known =
+        is_member || (conn->flags & HANDSHAKE_KEY) != 0 || conn->certified_node[0] != '\0';
+    return peer_filter_check(conn->trust->filter, stream_fd(&conn->link.stream), is_known, e);
+}
+
 const char *cluster_conn_certified_node(const struct cluster_conn *conn)
 {
     return conn->certified_node;

@@ -11,6 +11,7 @@
 
 #include "base/tls/tls_identity.h"
 #include "transport/keyring.h"
+#include "transport/peer_filter.h"
 
 struct server_key {
     struct keyring *ring;
@@ -23,6 +24,7 @@ struct trust {
     struct tls_identity *tls;      /* NULL: everything in the clear */
     struct keyring *keys;          /* NULL: no join secret */
     struct server_key *server_key; /* NULL: there is none */
+    const struct peer_filter *filter;
 };
 
 /* Requires the key from now on, and creates the marker. It is required even after an error. */

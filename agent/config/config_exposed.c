@@ -87,13 +87,9 @@ static const char *between_servers(const struct config *c)
                    : "any certificate signed by the CA can be used to join as a server: set "
                      "tls.internal_rpc.verify_server_hostname";
     }
-    if (!secret) {
-        return "any host that can reach the server port can join and read all data: set encrypt "
-               "or, preferably, tls.internal_rpc with verify_incoming";
-    }
-    if (!exposed_requires_key(c) && c->accept_client_agents != CONFIG_OFF) {
-        return "any host that can reach the server port can connect as a client agent and use the "
-               "HTTP API: set encrypt, or accept_client_agents = false";
+    if (c->allow_unauthenticated_peers && !exposed_requires_key(c)) {
+        return "any host that can reach the server port can join and use the HTTP API: set encrypt "
+               "instead of allow_unauthenticated_peers";
     }
     return c->rpc.verify_outgoing ? "servers can still connect without a certificate: set "
                                     "tls.internal_rpc.verify_incoming"

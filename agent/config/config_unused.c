@@ -116,7 +116,7 @@ static const char *unused_role_reason(const struct config *c, const char *path)
         {true, "service.check.token", "a check is registered with the token of its service"},
         {!c->server,
          "bootstrap_strict non_voting_server read_replica leave_after_terminate "
-         "agent_failure_timeout gossip_lan.* "
+         "agent_failure_timeout gossip_lan.* allow_unauthenticated_peers serf_*_allowed_cidrs "
          "dead_server_timeout reconnect_timeout accept_client_agents autopilot.* upgrade.* "
          "*raft_* history.* snapshot_agent.* *_join_wan route_fallback.* route_imports "
          "registration_scope unique_service_ids external_probe session_ttl_min limits.state_max_* "

@@ -149,5 +149,13 @@ int http_access_finish(struct config *c, struct errmsg *e)
         rc = finish_networks(c, "http_config.trusted_proxies", &c->http_trusted_proxies,
                              &c->http_access.proxies, e);
     }
+    if (rc == 0) {
+        rc = finish_networks(c, "serf_lan_allowed_cidrs", &c->lan_allowed_cidrs, &c->lan_networks,
+                             e);
+    }
+    if (rc == 0) {
+        rc = finish_networks(c, "serf_wan_allowed_cidrs", &c->wan_allowed_cidrs, &c->wan_networks,
+                             e);
+    }
     return rc;
 }

@@ -183,6 +183,8 @@ static int start_trust(struct daemon *d, struct errmsg *e)
         .acl = d->acl == NULL ? NULL : &d->acl->config,
         .store = server ? d->store : NULL,
         .server_keys = server ? &d->server_keys : NULL,
+        .http = &d->id->http,
+        .https = &d->id->https,
     };
     return agent_trust_open(&d->trust, &options, e);
 }

@@ -139,6 +139,9 @@ struct config {
     struct config_list join, join_wan; /* derived: the valid entries of those lists */
     bool non_voter;
     enum config_switch accept_client_agents;
+    bool allow_unauthenticated_peers;
+    struct config_list lan_allowed_cidrs, wan_allowed_cidrs;
+    const struct access_network *lan_networks, *wan_networks; /* derived from those lists */
     bool disable_coordinates;
     struct config_list fallback_datacenters, fallback_services;
 

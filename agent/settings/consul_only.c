@@ -27,8 +27,6 @@ const struct setting_key consul_only_keys[] = {
     IGNORED("ports.proxy_max_port", INT),
     IGNORED("serf_lan", ADDRESS),
     IGNORED("serf_wan", ADDRESS),
-    IGNORED("serf_lan_allowed_cidrs", STRINGS),
-    IGNORED("serf_wan_allowed_cidrs", STRINGS),
     IGNORED("retry_interval", DURATION),
     UNIMPLEMENTED("retry_max", INT),
     IGNORED("retry_interval_wan", DURATION),

@@ -97,14 +97,14 @@
     X("retry-max-wan", "retry_max_wan", NOTE, "number",                                            \
       "Accepted for Consul compatibility; has no effect.")                                         \
     X("serf-lan-allowed-cidrs", "serf_lan_allowed_cidrs", NOTE, "cidr",                            \
-      "Accepted for Consul compatibility; has no effect.")                                         \
+      "Network from which a server admits servers and client agents; may be repeated.")            \
     X("serf-lan-bind", "serf_lan", NOTE, "address",                                                \
       "Accepted for Consul compatibility; has no effect.")                                         \
     X("serf-lan-port", "ports.serf_lan", NOTE, "port",                                             \
       "Port that `members` shows, for Consul compatibility. In a join address, this port stands "  \
       "for the server port.")                                                                      \
     X("serf-wan-allowed-cidrs", "serf_wan_allowed_cidrs", NOTE, "cidr",                            \
-      "Accepted for Consul compatibility; has no effect.")                                         \
+      "Network from which a server admits other datacenters; may be repeated.")                    \
     X("serf-wan-bind", "serf_wan", NOTE, "address",                                                \
       "Accepted for Consul compatibility; has no effect.")                                         \
     X("serf-wan-port", "ports.serf_wan", NOTE, "port",                                             \

@@ -122,6 +122,17 @@ static bool member_is_identified(const struct wan_member *member)
     return !member->removed && memcmp(member->cluster, unknown_cluster, AGENT_CLUSTER_ID) != 0;
 }
 
+bool directory_knows_cluster(const struct directory *directory,
+                             const uint8_t cluster[AGENT_CLUSTER_ID])
+{
+    bool is_known = memcmp(directory->self.cluster, cluster, AGENT_CLUSTER_ID) == 0;
+    for (size_t i = 0; !is_known && i < directory->members.len; i++) {
+        const struct wan_member *member = directory->members.items[i];
+        is_known = !member->removed && memcmp(member->cluster, cluster, AGENT_CLUSTER_ID) == 0;
+    }
+    return is_known && memcmp(cluster, unknown_cluster, AGENT_CLUSTER_ID) != 0;
+}
+
 /* Returns the evidence for the cluster ID of @datacenter, which all its identified members share.
  */
 static enum wan_evidence directory_evidence(const struct directory *directory,

@@ -64,6 +64,9 @@ struct wan_member *directory_find(const struct directory *directory,
                                   const char *datacenter,
                                   const char *name);
 bool directory_is_local(const struct directory *directory, const struct wan_member *member);
+/* Returns true if @cluster is the ID of this server's cluster, or of a listed server's. */
+bool directory_knows_cluster(const struct directory *directory,
+                             const uint8_t cluster[AGENT_CLUSTER_ID]);
 /* Returns true if a server of another datacenter is known. */
 bool directory_is_federated(const struct directory *directory);
 

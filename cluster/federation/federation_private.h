@@ -76,6 +76,7 @@ struct federation {
     struct queue requests; /* struct reg_cluster_req */
     struct list inbound;   /* accepted connections */
     unsigned n_inbound;
+    uint64_t next_denial_log_ms;
     struct list acl_sources; /* those of them that replicate ACLs from this server */
     struct acl_replicator replicator;
     struct fallback_watcher fallback;

@@ -26,6 +26,10 @@ int federation_read_hello(const struct federation *federation,
         strcmp(out->server.node_id, self->node_id) == 0) {
         return err_set(e, E_EXISTS, "the address belongs to this server");
     }
+    const bool is_member = directory_knows_cluster(&federation->directory, out->cluster);
+    if (cluster_conn_check_peer(conn, is_member, e) != 0) {
+        return E_DENIED;
+    }
     return cluster_conn_verify_datacenter(conn, out->server.datacenter, e);
 }
 

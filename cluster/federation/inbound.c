@@ -4,6 +4,8 @@
 
 #include <unistd.h>
 
+#include "base/clock.h"
+#include "base/log/log.h"
 #include "cluster/federation/acl_source.h"
 #include "cluster/federation/fallback_protocol.h"
 #include "registry/acl/acl_grant.h"
@@ -47,6 +49,17 @@ static void inbound_refuse(struct inbound *inbound, const char *text)
     }
     buf_fini(&payload);
     inbound_close(inbound);
+}
+
+static void inbound_log_denial(const struct inbound *inbound, const char *text)
+{
+    enum { LOG_INTERVAL_MS = 60000 };
+    const uint64_t now_ms = clock_mono_ms();
+    if (now_ms >= inbound->federation->next_denial_log_ms) {
+        inbound->federation->next_denial_log_ms = now_ms + LOG_INTERVAL_MS;
+        log_warn("agent.server", "WAN connection rejected: address=%s error=\"%s\"",
+                 cluster_conn_peer(inbound->conn), text);
+    }
 }
 
 /* ---- tunnels ---- */
@@ -113,8 +126,12 @@ static void inbound_on_hello(struct inbound *inbound, struct slice payload)
     const bool is_tunnel = inbound->purpose != CLUSTER_WAN;
     struct wan_hello hello;
     struct errmsg why;
-    if (federation_read_hello(inbound->federation, inbound->conn, payload, &hello, &why) != 0 ||
-        (!is_tunnel && inbound_admit(inbound, &hello, &why) != 0)) {
+    const int status =
+        federation_read_hello(inbound->federation, inbound->conn, payload, &hello, &why);
+    if (status == E_DENIED) {
+        inbound_log_denial(inbound, why.text);
+    }
+    if (status != 0 || (!is_tunnel && inbound_admit(inbound, &hello, &why) != 0)) {
         inbound_refuse(inbound, why.text);
         return;
     }

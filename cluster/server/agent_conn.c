@@ -244,10 +244,14 @@ static void agent_conn_poll_sync(struct agent_conn *agent)
     const bool at_barrier = !list_empty(&agent->sync.link);
     const uint8_t version = reg_feature_version(listener->options.store);
     const bool ready = agent_conn_store_is_ready(agent);
-    if (ready && (agent->hello.flags & AGENT_HELLO_SAME_CLUSTER) != 0 &&
-        memcmp(listener->view.cluster_id, agent->hello.cluster, AGENT_CLUSTER_ID) != 0) {
+    const bool is_member =
+        memcmp(listener->view.cluster_id, agent->hello.cluster, AGENT_CLUSTER_ID) == 0;
+    struct errmsg why;
+    if (ready && (agent->hello.flags & AGENT_HELLO_SAME_CLUSTER) != 0 && !is_member) {
         agent_conn_refuse(agent, AGENT_REFUSED_OTHER_CLUSTER,
                           "the agent belongs to another cluster");
+    } else if (ready && cluster_conn_check_peer(agent->conn, is_member, &why) != 0) {
+        agent_conn_refuse(agent, AGENT_REFUSED_OTHER, "%s", why.text);
     } else if (ready && version >= FEATURE_CLIENT_AGENTS && (!at_barrier || expired)) {
         agent->feature_version = version;
         agent_conn_join(agent);

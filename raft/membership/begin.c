@@ -58,7 +58,7 @@ int begin_alone(struct repl *repl)
     raft_configuration_init(&conf);
     int rc = raft_configuration_add(&conf, repl->options.id, repl->address, RAFT_VOTER);
     if (rc == 0) {
-        identity_of(&conf, cluster);
+        identity_create(&conf, cluster);
         rc = begin_with_configuration(repl, cluster, &conf);
     }
     raft_configuration_close(&conf);
@@ -239,7 +239,7 @@ void begin_form_cluster(struct repl *repl)
         return;
     }
     if (rc == 0) {
-        identity_of(&conf, cluster);
+        identity_create(&conf, cluster);
         log_info("raft", "Found all expected servers, bootstrapping the cluster: servers=%u",
                  forming.n);
         rc = begin_with_configuration(repl, cluster, &conf);

@@ -6,6 +6,7 @@
 
 #include "base/encoding.h"
 #include "base/hash.h"
+#include "base/rand.h"
 
 enum { DIGITS = 2 * WIRE_CLUSTER_ID };
 static const char FILE_NAME[] = "cluster";
@@ -23,6 +24,16 @@ void identity_of(const struct raft_configuration *c, uint8_t out[WIRE_CLUSTER_ID
         }
     }
     memcpy(out, half, sizeof half);
+    out[0] |= 1; /* never all zeros */
+}
+
+void identity_create(const struct raft_configuration *c, uint8_t out[WIRE_CLUSTER_ID])
+{
+    if (c->n > 1) {
+        identity_of(c, out);
+        return;
+    }
+    rand_bytes(out, WIRE_CLUSTER_ID);
     out[0] |= 1; /* never all zeros */
 }
 

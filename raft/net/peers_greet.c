@@ -260,6 +260,20 @@ static bool is_ourselves(const struct peers *p, const struct wire_hello *h)
            strcmp(h->host, p->self.host) == 0 && h->port == p->self.port;
 }
 
+/* Returns 0 if this server admits the host of @c, which has introduced itself with @h. The cluster
+ * ID counts as a credential, so a refused host must not learn it. */
+static int greet_check_host(const struct conn *c,
+                            const struct wire_hello *h,
+                            bool has_key,
+                            struct errmsg *text)
+{
+    const struct peers *p = c->p;
+    const bool is_member =
+        !is_zero(h->cluster) && memcmp(p->self.cluster, h->cluster, WIRE_CLUSTER_ID) == 0;
+    return peer_filter_check(p->trust.filter, stream_fd(&c->link.stream), has_key || is_member,
+                             text);
+}
+
 /* ---- the accepting side ---- */
 
 /* Another one that has the id of @r is there, and not long ago it was well. */
@@ -315,12 +329,16 @@ static int accept_stream(struct conn *c, const struct wire_hello *h)
 }
 
 /* It knows the join secret, or need not. */
-static int accept_hello(struct conn *c, const struct wire_hello *h)
+static int accept_hello(struct conn *c, const struct wire_hello *h, bool has_key)
 {
     struct peers *p = c->p;
     struct errmsg text;
     if (!trust_is_sufficient(&p->trust, &c->talk)) { /* it became required in mid-handshake */
         refuse_logged(c, h, WIRE_NO_SECRET, trust_mismatch(&p->trust, &c->talk, true));
+        return 0;
+    }
+    if (greet_check_host(c, h, has_key, &text) != 0) {
+        refuse_logged(c, h, WIRE_NO_SECRET, text.text);
         return 0;
     }
     int why = greet_foreign(p, h, &text);
@@ -365,15 +383,15 @@ int greet_on_hello(struct conn *c, struct slice payload)
         return E_PROTO;
     }
     if (c->proven) {
-        return accept_hello(c, &h);
+        return accept_hello(c, &h, true);
     }
     memcpy(c->talk.caller, h.nonce, sizeof h.nonce);
     struct keyring *keys = trust_choose_ring(trust, &c->talk);
     if (keyring_is_empty(keys)) { /* we know no secret, either */
-        return accept_hello(c, &h);
+        return accept_hello(c, &h, false);
     }
     if (keyring_nonce_is_none(h.nonce) && !trust_asks(trust, true)) {
-        return accept_hello(c, &h);
+        return accept_hello(c, &h, false);
     }
     if (trust_caller_lacks_key(&c->talk)) {
         refuse_logged(c, &h, WIRE_NO_SECRET, trust_mismatch(trust, &c->talk, true));
@@ -395,7 +413,7 @@ int greet_on_proof(struct conn *c, struct slice payload)
         return 0;
     }
     if (c->link.stream.tls != NULL) {
-        return accept_hello(c, &h);
+        return accept_hello(c, &h, true);
     }
     c->proven = true;
     c->state = CONN_GREETING;
@@ -494,6 +512,9 @@ int greet_on_welcome(struct conn *c, struct slice payload)
     }
     if ((!c->proven && trust_asks(&p->trust, false)) || !trust_is_sufficient(&p->trust, &c->talk)) {
         return turn_away(c, trust_mismatch(&p->trust, &c->talk, true));
+    }
+    if (greet_check_host(c, &h, c->proven, &text) != 0) {
+        return turn_away(c, text.text);
     }
     if (c->probed_id != 0) {
         probe_finish(c, NULL, false);

@@ -105,9 +105,12 @@ class Network:
     def server(self, config=None, prefix=(), host=None, **options):
         """Create a Server in the namespace of host, or in a new one, with the fixture's options."""
         address = host or self.add_namespace()
+        config = config or {}
+        if options.get("acl") and config.get("server", True) and "encrypt" not in config:
+            config = {"allow_unauthenticated_peers": True, **config}
         return self.create_server(
             host=address,
-            config={"client_addr": f"127.0.0.1 {address}", **(config or {})},
+            config={"client_addr": f"127.0.0.1 {address}", **config},
             prefix=[*self.inside(address), *prefix],
             **options,
         )
@@ -130,6 +133,10 @@ class Network:
         """Replace the address of a server's interface. The test can no longer reach the server."""
         commands = [f"address del {server.host}/24 dev eth0", f"address add {address}/24 dev eth0"]
         ip(commands, self.inside(server))
+
+    def add_address(self, endpoint, address):
+        """Give a namespace a further address, which no other endpoint reaches."""
+        ip([f"address add {address}/32 dev lo"], self.inside(endpoint))
 
     def mac(self, address):
         if address not in self.holders:

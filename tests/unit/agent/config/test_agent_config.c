@@ -486,10 +486,12 @@ static void what_is_open_to_others_is_named(void **state)
     } rows[] = {
         {"{\"bind_addr\": \"127.0.0.1\"}", 0, NULL},
         {"{\"bind_addr\": \"127.0.0.1\", \"client_addr\": \"127.0.0.2 ::1\"}", 0, NULL},
-        {"{}", 1, "any host that can reach the server port can join"},
-        {"{\"encrypt\": \"YWFhYWFhYWFhYWFhYWFhYQ==\"}", 0, NULL},
-        {"{\"encrypt\": \"YWFhYWFhYWFhYWFhYWFhYQ==\", \"encrypt_verify_incoming\": false}", 1,
+        {"{}", 0, NULL},
+        {"{\"allow_unauthenticated_peers\": true}", 1,
          "any host that can reach the server port can join"},
+        {"{\"encrypt\": \"YWFhYWFhYWFhYWFhYWFhYQ==\"}", 0, NULL},
+        {"{\"encrypt\": \"YWFhYWFhYWFhYWFhYWFhYQ==\", \"encrypt_verify_incoming\": false}", 0,
+         NULL},
         {"{\"tls\": {\"internal_rpc\": {\"ca_file\": \"a\", \"cert_file\": \"b\", \"key_file\": "
          "\"c\","
          " \"verify_incoming\": true}}}",

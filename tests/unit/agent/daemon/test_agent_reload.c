@@ -17,6 +17,7 @@
 
 #include "agent/config/loader.h"
 #include "agent/daemon/state.h"
+#include "agent/peer_admission.h"
 #include "agent/reconciler/definitions_sync.h"
 #include "agent/settings/setting.h"
 #include "base/tls/tls_self_check.h"
@@ -35,6 +36,7 @@ enum record {
     CONNECTIONS,
     FAILURE_TIMEOUT,
     FINALIZE,
+    ADMISSION,
     NODE,
     DEFINITIONS,
     WATCHES,
@@ -140,6 +142,20 @@ void wrap_agent_listener_set_failure_timeout(struct agent_listener *listener, ui
 {
     buf_printf(new_record(FAILURE_TIMEOUT), "failure_timeout=%u\n", timeout_ms);
     real_agent_listener_set_failure_timeout(listener, timeout_ms);
+}
+
+WRAP(peer_admission_new);
+struct peer_admission *wrap_peer_admission_new(const struct peer_admission_options *o)
+{
+    buf_printf(new_record(ADMISSION), "admits=%d\n", o->config->allow_unauthenticated_peers);
+    return real_peer_admission_new(o);
+}
+
+WRAP(peer_admission_reload);
+void wrap_peer_admission_reload(struct peer_admission *a, const struct config *c)
+{
+    buf_printf(new_record(ADMISSION), "admits=%d\n", c->allow_unauthenticated_peers);
+    real_peer_admission_reload(a, c);
 }
 
 WRAP(repl_start);
@@ -452,9 +468,10 @@ static void write_candidate(char text[CHANGE_SIZE], const struct setting *s, siz
 /* Returns true if the reference says that @s has no effect in the current role. */
 static bool is_unused(const struct setting *s)
 {
-    static const char *const only_on_servers[] = {"agent_failure_timeout", "gossip_lan.*",
-                                                  "upgrade.auto_finalize", "limits.state_max_*",
-                                                  "tls.internal_rpc.verify_incoming"};
+    static const char *const only_on_servers[] = {
+        "agent_failure_timeout",       "gossip_lan.*",
+        "upgrade.auto_finalize",       "limits.state_max_*",
+        "allow_unauthenticated_peers", "tls.internal_rpc.verify_incoming"};
     for (size_t i = 0; !is_server && i < sizeof only_on_servers / sizeof only_on_servers[0]; i++) {
         if (fnmatch(only_on_servers[i], s->name, 0) == 0) {
             return true;
