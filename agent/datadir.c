@@ -60,7 +60,7 @@ static bool datadir_is_ours(const char *path)
         "raft",       "state", "serf", "acl-tokens.json", "lost+found", "acl-bootstrap-reset",
         "pre-restore", CLIENT_MARK, "local-state.bin", "known-servers.bin", "agent-cert.pem",
         "agent-key.pem", "consul-imported", "local-state.bin.old", "host-address",
-        "wan-servers.bin"};
+        "wan-servers.bin", "agent-secret"};
     DIR *d = opendir(path);
     bool ours = d != NULL;
     for (const struct dirent *f; ours && (f = readdir(d)) != NULL;) {
@@ -307,6 +307,30 @@ int datadir_node_id(const struct datadir *d,
         uuid_make(out);
     }
     return strcmp(out, stored) == 0 ? 0 : write_id(file, out, e);
+}
+
+void datadir_agent_secret(const struct datadir *d, const char *node_id, char out[UUID_LEN + 1])
+{
+    char file[PATH_MAX];
+    char line[2 * UUID_LEN + 3];
+    struct errmsg e;
+    (void)snprintf(file, sizeof file, "%s/agent-secret", d->path); /* fits: see the size of path */
+    FILE *f = fopen(file, "re");
+    char owner[UUID_LEN + 1];
+    const bool is_stored = f != NULL && fscanf(f, "%36s %36s", out, owner) == 2 &&
+                           strcmp(owner, node_id) == 0; /* a clone gets a secret of its own */
+    if (f != NULL) {
+        (void)fclose(f); /* only read from */
+    }
+    if (is_stored) {
+        return;
+    }
+    uuid_make(out);
+    (void)snprintf(line, sizeof line, "%s %s\n", out, node_id); /* it fits */
+    if (datadir_store(file, line, &e) != 0) {
+        log_warn("agent", "Cannot save the agent's secret: error=\"%s\"", e.text);
+        out[0] = '\0';
+    }
 }
 
 int datadir_wants_own_name(const struct datadir *d, bool *wants, struct errmsg *e)

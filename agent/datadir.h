@@ -11,6 +11,7 @@
  * A client agent has no log, its store is a cache, and it has these files in addition:
  *
  *     <data>/client-agent        empty; marks the directory, which a server must not use
+ *     <data>/agent-secret        a random UUID, and the node ID to which it belongs
  *     <data>/local-state.bin     its services and checks
  *     <data>/known-servers.bin   the servers of its cluster
  *
@@ -53,6 +54,10 @@ int datadir_node_id(const struct datadir *d,
                     const char *configured,
                     char out[UUID_LEN + 1],
                     struct errmsg *e);
+
+/* Reads or creates the secret with which the client agent @node_id proves that it has this
+ * directory. @out is empty if a new secret cannot be saved, because it would be lost at a restart. */
+void datadir_agent_secret(const struct datadir *d, const char *node_id, char out[UUID_LEN + 1]);
 
 /* Must this server have a name of its own? Call it before datadir_node_id(). Those that began under
  * a version that only warned go on with the name of another: a cluster that lives with it must not

@@ -40,7 +40,9 @@ CODEC(agent_hello,
       DEFAULT(flags, 0),
       OPTIONAL(true, U8(flags)),
       DEFAULT(release, SLICE_LIT(ROLLCALL_FIRST_VERSION)),
-      OPTIONAL(true, BYTES(release)));
+      OPTIONAL(true, BYTES(release)),
+      DEFAULT(secret, SLICE_LIT("")),
+      OPTIONAL(true, BYTES(secret)));
 
 CODEC(agent_tunnel_hello, E_PROTO, ALLOW_TRAILING, ARRAY(ticket));
 

@@ -71,6 +71,7 @@ struct agent_hello {
     struct agent_tokens tokens;
     uint8_t flags;        /* enum agent_hello_flag */
     struct slice release; /* ROLLCALL_VERSION; 0.1.0 omits and ignores these two fields */
+    struct slice secret;  /* proves that the agent has the node's data directory; may be empty */
 };
 void agent_hello_encode(struct buf *out, const struct agent_hello *message);
 int agent_hello_decode(struct slice in, struct agent_hello *message);

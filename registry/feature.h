@@ -138,6 +138,7 @@ enum {
 
     FEATURE_REVOKED_TOKENS = 16, /* a deleted token is not created again */
     FEATURE_KEPT_HISTORY = 16,   /* history and undo copies survive a purge and a large restore */
+    FEATURE_AGENT_SECRETS = 16,  /* the catalog has the hash of each client agent's secret */
 
     FEATURE_VERSION = 16 /* of this program: the highest value above */
 };

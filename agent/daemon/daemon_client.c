@@ -85,9 +85,11 @@ int daemon_start_connection(struct daemon *d, struct errmsg *e)
     if (d->node == NULL || d->server_zones == NULL) {
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
+    datadir_agent_secret(d->dir, d->id->node_id, d->agent_secret);
     const struct cluster_client_options options = {
         .node = c->node_name,
         .node_id = d->id->node_id,
+        .secret = d->agent_secret,
         .datacenter = c->datacenter,
         .version = c->consul_version,
         .data_dir = d->dir->path,

@@ -80,6 +80,7 @@ struct daemon {
     struct client_node *node;
     struct cluster_client *client;
     struct zone_subnets *server_zones;
+    char agent_secret[UUID_LEN + 1];
 
     /* Replication implements these on a server, and the connection thread on a client agent. */
     struct reg_proposer *proposer;

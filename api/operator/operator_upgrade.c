@@ -60,6 +60,7 @@ static const struct {
     {FEATURE_SNAPSHOT_AGENTS, "Status reports of snapshot agents"},
     {FEATURE_WAN_STALE_INDEX, "Lookups that use the newest data of a datacenter without a leader"},
     {FEATURE_RESERVED_INDEXES, "Indexes of client agents that stay valid after their restart"},
+    {FEATURE_AGENT_SECRETS, "Nodes that no other agent can take over without their token"},
     {FEATURE_REVOKED_TOKENS, "Deleted tokens that stay deleted after a restore or a restart"},
     {FEATURE_KEPT_HISTORY, "History and undo copies that survive a purge and a large restore"},
 };

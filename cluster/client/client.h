@@ -18,6 +18,7 @@ struct cluster_client;
 struct cluster_client_options {
     const char *node;
     const char *node_id;
+    const char *secret; /* see struct agent_hello */
     const char *datacenter;
     const char *version; /* the Consul version that agent/members shows */
     const char *data_dir;

@@ -63,6 +63,7 @@ void client_hello_encode(struct client_hello *hello,
                                   .serf_port = options->serf_port,
                                   .datacenter = slice_str(options->datacenter),
                                   .version = slice_str(options->version),
+                                  .secret = slice_str(options->secret),
                                   .release = SLICE_LIT(ROLLCALL_VERSION)};
     client_hello_refresh_node(hello);
     (void)reg_node_decode(buf_slice(&hello->node), &message.node); /* it has been decoded before */

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "cluster/server/membership_catalog.h"
 #include "cluster/server/membership_private.h"
+#include "registry/acl/acl_book.h"
 
 enum {
     STEP_MEMBERS_MAX = 1024,
@@ -233,12 +234,22 @@ static int member_report_claim(struct member *member,
     struct member_claim claim = {
         .incarnation = hello->incarnation,
         .may_write_node = may_write_node,
-        .settings = {hello->reconnect_timeout_ms, hello->serf_port, hello->version, 0,
-                     hello->release},
+        .settings = {hello->reconnect_timeout_ms,
+                     hello->serf_port,
+                     hello->version,
+                     0,
+                     hello->release,
+                     {NULL, 0}},
         .node = hello->node,
     };
-    if (reg_feature_version(member->membership->options.store) >= FEATURE_AGENT_REMOVALS) {
+    const uint8_t version = reg_feature_version(member->membership->options.store);
+    if (version >= FEATURE_AGENT_REMOVALS) {
         claim.settings.feature_version = hello->feature_version;
+    }
+    unsigned char secret_hash[REG_ACL_HASH];
+    if (version >= FEATURE_AGENT_SECRETS && hello->secret.len > 0) {
+        acl_secret_hash(hello->node.id, hello->secret, secret_hash);
+        claim.settings.secret_hash = slice_of((const char *)secret_hash, sizeof secret_hash);
     }
     struct buf encoded = BUF_INIT;
     member_claim_encode(&encoded, &claim);

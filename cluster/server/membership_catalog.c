@@ -37,13 +37,17 @@ uint8_t claim_check_servers(struct reg_reader *rd,
     return 0;
 }
 
-/* Node IDs are not secret, so an ID alone does not permit a change of the node. */
+/* Node IDs and addresses are public, so the agent also needs the secret of its data directory. A
+ * token is not required, because an agent without one must be able to return after a failure. */
 static bool claim_is_same_agent(struct reg_reader *rd,
-                                const struct reg_node *node,
+                                const struct member_claim *claim,
                                 const struct reg_node *holder)
 {
-    return slice_ieq(holder->id, node->id) && slice_eq(holder->address, node->address) &&
-           reg_node_is_client_agent(rd, holder->name);
+    struct reg_member member;
+    return slice_ieq(holder->id, claim->node.id) &&
+           slice_eq(holder->address, claim->node.address) && reg_member_read(rd, holder, &member) &&
+           (member.settings.secret_hash.len == 0 ||
+            slice_eq(member.settings.secret_hash, claim->settings.secret_hash));
 }
 
 uint8_t claim_check_catalog(struct reg_reader *rd,
@@ -66,7 +70,7 @@ uint8_t claim_check_catalog(struct reg_reader *rd,
         return AGENT_REFUSED_SAME_ID;
     }
     if (!claim->may_write_node && reg_node_find(rd, node->name, &holder) &&
-        !claim_is_same_agent(rd, node, &holder)) {
+        !claim_is_same_agent(rd, claim, &holder)) {
         (void)err_set(why, E_EXISTS,
                       "node name \"%.*s\" belongs to another node or address in the catalog; "
                       "to replace its Consul agent, start with -from-consul; otherwise deregister "

@@ -15,7 +15,8 @@ static bool member_claim_is_valid(const struct member_claim *claim)
     return membership_text_is_valid(claim->node.name, REG_MEMBER_NAME_MAX) &&
            membership_text_is_valid(claim->node.address, REG_MEMBER_ADDRESS_MAX) &&
            uuid_valid(claim->node.id) && claim->settings.version.len <= REG_MEMBER_VERSION_MAX &&
-           claim->settings.release.len <= REG_MEMBER_VERSION_MAX;
+           claim->settings.release.len <= REG_MEMBER_VERSION_MAX &&
+           claim->settings.secret_hash.len <= REG_MEMBER_HASH_MAX;
 }
 
 CODEC(member_claim,
@@ -31,6 +32,8 @@ CODEC(member_claim,
       OPTIONAL(true, U8(settings.feature_version)),
       DEFAULT(settings.release, SLICE_LIT("")),
       OPTIONAL(true, BYTES(settings.release)),
+      DEFAULT(settings.secret_hash, SLICE_LIT("")),
+      OPTIONAL(true, BYTES(settings.secret_hash)),
       CHECK(member_claim_is_valid(m)));
 
 ITEM_CODEC(connection_event,

@@ -6,13 +6,14 @@
 
 #define SETTINGS_KEY "member"
 
-/* 0.1.0 omits and ignores the last two fields. Missing fields are read as zero. */
+/* Earlier releases omit and ignore the last fields. Missing fields are read as zero. */
 FIELDS(reg_member_settings,
        U64(reconnect_timeout_ms),
        U16(port),
        BYTES(version),
        U8(feature_version),
-       BYTES(release));
+       BYTES(release),
+       BYTES(secret_hash));
 
 bool reg_node_is_server(struct reg_reader *rd, struct slice node)
 {

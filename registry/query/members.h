@@ -19,14 +19,16 @@
 
 /* The longest texts, in bytes. */
 enum { REG_MEMBER_NAME_MAX = 128, REG_MEMBER_ADDRESS_MAX = 63, REG_MEMBER_VERSION_MAX = 31 };
+enum { REG_MEMBER_HASH_MAX = 32 };
 
 /* The settings of a client agent that are not part of its node record. */
 struct reg_member_settings {
     uint64_t reconnect_timeout_ms; /* 0: the servers' setting applies */
     uint16_t port;
     struct slice version;
-    uint8_t feature_version; /* 0: unknown */
-    struct slice release;    /* empty: unknown; see reg_member_releases_are_known() */
+    uint8_t feature_version;  /* 0: unknown */
+    struct slice release;     /* empty: unknown; see reg_member_releases_are_known() */
+    struct slice secret_hash; /* of the secret in the agent's data directory; may be empty */
 };
 
 /* A view of a client agent. */

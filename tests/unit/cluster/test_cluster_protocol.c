@@ -75,13 +75,15 @@ static void the_messages_of_an_agent_survive_encoding(void **state)
         .serf_port = 8301,
         .flags = AGENT_HELLO_SAME_CLUSTER,
         .release = SLICE_LIT("9.8.7"),
+        .secret = SLICE_LIT("secret"),
         .datacenter = SLICE_LIT("dc1"),
         .version = SLICE_LIT("1.16.4"),
         .node = {.name = SLICE_LIT("host"), .address = SLICE_LIT("10.0.0.7")},
         .tokens = {SLICE_LIT("agent"), SLICE_LIT("default"), SLICE_LIT("dns")}};
     agent_hello_encode(&payload, &hello);
     struct agent_hello decoded;
-    const size_t before_flags = payload.len - hello.release.len - sizeof(uint32_t) - 1;
+    const size_t before_secret = payload.len - hello.secret.len - sizeof(uint32_t);
+    const size_t before_flags = before_secret - hello.release.len - sizeof(uint32_t) - 1;
     for (size_t cut = 0; cut < before_flags; cut++) {
         assert_int_equal(agent_hello_decode(slice_of(payload.p, cut), &decoded), E_PROTO);
     }
@@ -89,6 +91,8 @@ static void the_messages_of_an_agent_survive_encoding(void **state)
     assert_int_equal(agent_hello_decode(slice_of(payload.p, before_flags), &decoded), 0);
     assert_int_equal(decoded.flags, 0);
     assert_true(slice_is(decoded.release, "0.1.0"));
+    assert_int_equal(agent_hello_decode(slice_of(payload.p, before_secret), &decoded), 0);
+    assert_int_equal(decoded.secret.len, 0);
     assert_round_trip(&payload, recode_hello);
     agent_tunnel_hello_encode(&payload, &(struct agent_tunnel_hello){.ticket = {1, 2, 3}});
     assert_codec(&payload, recode_tunnel_hello);
