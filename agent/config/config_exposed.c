@@ -78,7 +78,7 @@ const char *config_exposed_to_agents(const struct config *c)
 }
 
 /* What is open to who reaches the servers' port, or NULL. */
-static const char *between_servers(const struct config *c)
+static const char *between_servers(const struct config *c, bool is_http_restricted)
 {
     const bool secret = exposed_requires_key(c) || exposed_has_server_key(c);
     if (c->rpc.verify_incoming) {
@@ -90,6 +90,10 @@ static const char *between_servers(const struct config *c)
     if (c->allow_unauthenticated_peers && !exposed_requires_key(c)) {
         return "any host that can reach the server port can join and use the HTTP API: set encrypt "
                "instead of allow_unauthenticated_peers";
+    }
+    if (!secret && is_http_restricted) {
+        return "the server port has no key, so a client that can read the servers' node IDs may be "
+               "able to join as a server: set encrypt";
     }
     return c->rpc.verify_outgoing ? "servers can still connect without a certificate: set "
                                     "tls.internal_rpc.verify_incoming"
@@ -140,7 +144,8 @@ unsigned config_exposed(const struct config *c, const char *out[EXPOSED_MAX])
             "in files";
     }
     const bool listens = c->server && c->port_server > 0 && !is_local(c->bind_addr);
-    const char *between = listens ? between_servers(c) : NULL;
+    const bool is_restricted = acls || c->http_access.n_writers > 0 || c->http_access.n_blocked > 0;
+    const char *between = listens ? between_servers(c, reached && is_restricted) : NULL;
     if (between == NULL && listens && c->auto_encrypt_allow) { /* client agents are expected */
         between = config_exposed_to_agents(c);
     }

@@ -72,7 +72,7 @@ uint8_t claim_check_catalog(struct reg_reader *rd,
     if (!claim->may_write_node && reg_node_find(rd, node->name, &holder) &&
         !claim_is_same_agent(rd, claim, &holder)) {
         (void)err_set(why, E_EXISTS,
-                      "node name \"%.*s\" belongs to another node or address in the catalog; "
+                      "node name \"%.*s\" belongs to another node, address or data directory; "
                       "to replace its Consul agent, start with -from-consul; otherwise deregister "
                       "that node, or set acl.tokens.agent to a token with node:write on the name",
                       SLICE_ARGS(node->name));

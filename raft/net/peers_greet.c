@@ -260,8 +260,8 @@ static bool is_ourselves(const struct peers *p, const struct wire_hello *h)
            strcmp(h->host, p->self.host) == 0 && h->port == p->self.port;
 }
 
-/* Returns 0 if this server admits the host of @c, which has introduced itself with @h. The cluster
- * ID counts as a credential, so a refused host must not learn it. */
+/* Returns 0 if this server admits the host of @c, which has introduced itself with @h. A member is
+ * recognized by the cluster ID, so call this before any reply that contains the ID. */
 static int greet_check_host(const struct conn *c,
                             const struct wire_hello *h,
                             bool has_key,

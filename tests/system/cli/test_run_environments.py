@@ -229,7 +229,7 @@ def test_rebuilt_server_with_a_snapshot_of_a_drain(server, start, tmp_path):
 def other_registry(request, binary_0_2, network, tmp_path):
     """A server of Rollcall 0.2.0, or of Consul, with ACLs."""
     if request.param == "0.2.0":
-        node = network.server(acl=True, start=False)
+        node = network.server(acl=True, start=False, config={"allow_unauthenticated_peers": None})
         node.binary = str(binary_0_2)
         node.start()
         yield node

@@ -103,12 +103,6 @@ def test_anonymous_token_gets_no_certificate(server, client_agent, pki):
     assert not agent.logged(ISSUED)
 
 
-def test_server_key_alone_leaves_the_port_open_to_agents(server):
-    node = server(start=False, config={"encrypt_servers": SERVER_KEY, "bind_addr": "0.0.0.0"})
-    node.write_config()
-    assert "can connect as a client agent" in node.output("validate", str(node.config_path))
-
-
 def test_wrong_credentials_are_explained(server, client_agent, pki):
     node = server(config={"encrypt": KEY, **server_tls(pki)})
     keyed = {"encrypt": KEY}

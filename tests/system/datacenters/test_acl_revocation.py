@@ -201,8 +201,9 @@ def test_expiring_tokens_do_not_stall_replication_before_finalizing(
     primary = network.server(acl=True, config=settings("dc1"))
     replica = network.server(start=False, **secondary("dc2", primary))
     replica.binary = str(binary_0_2)
+    del replica.config["allow_unauthenticated_peers"]
     replica.start()
-    replica.config["upgrade"] = {"auto_finalize": "never"}
+    replica.config.update(upgrade={"auto_finalize": "never"}, allow_unauthenticated_peers=True)
     switch(replica, binary)
     ttls = (f"{60_000 + 100 * number}ms" for number in range(250))
     secrets = [primary.put("/v1/acl/token", {"ExpirationTTL": ttl})["SecretID"] for ttl in ttls]

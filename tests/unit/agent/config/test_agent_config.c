@@ -487,6 +487,10 @@ static void what_is_open_to_others_is_named(void **state)
         {"{\"bind_addr\": \"127.0.0.1\"}", 0, NULL},
         {"{\"bind_addr\": \"127.0.0.1\", \"client_addr\": \"127.0.0.2 ::1\"}", 0, NULL},
         {"{}", 0, NULL},
+        {"{\"client_addr\": \"10.0.0.1\", \"ports\": {\"http\": -1, \"https\": 8501}, \"tls\":"
+         " {\"https\": {\"cert_file\": \"b\", \"key_file\": \"c\"}},"
+         " \"acl\": {\"enabled\": true, \"default_policy\": \"deny\"}}",
+         1, "the server port has no key"},
         {"{\"allow_unauthenticated_peers\": true}", 1,
          "any host that can reach the server port can join"},
         {"{\"encrypt\": \"YWFhYWFhYWFhYWFhYWFhYQ==\"}", 0, NULL},
