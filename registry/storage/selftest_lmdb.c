@@ -22,8 +22,9 @@
 #include "registry/storage/files.h"
 #include "registry/storage/tables_lmdb.h"
 
-/* Debian 12 has 0.9.24 and Debian 13 has 0.9.31. deploy/debian/control has the same upper limit. */
-enum { PATCH_MIN = 24, PATCH_MAX = 35 };
+/* Releases of 0.9 only fix bugs. LMDB's development branches call themselves 0.9.70 and higher, and
+ * have other formats. deploy/check-libraries and deploy/debian/control have the same limits. */
+enum { PATCH_MIN = 24, PATCH_MAX = 69 };
 enum { SCRATCH_MAP = 16 << 20, SCRATCH_SPACE = 4 << 20, SCRATCH_READERS = 8 };
 enum { KEY_SIZE = 511, ROWS = 24, VALUE_SHORT = 900, VALUE_LONG = 40000, ASIDE = 1 };
 

@@ -59,6 +59,10 @@ def test_build_without_apt_names_a_missing_tool(make_without_apt, tool):
         ("raft", "0.22.0", "libraft 0.15.0 or 0.22.1: found 0.22.0, which is untested"),
         ("raft", "0.22.10", "libraft 0.15.0 or 0.22.1: found 0.22.10, which is untested"),
         ("raft", "0.22.1", None),
+        ("lmdb", "0.9.23", "LMDB 0.9.24 to 0.9.69: found 0.9.23"),
+        ("lmdb", "0.9.36", None),
+        ("lmdb", "0.9.70", "LMDB 0.9.24 to 0.9.69: found 0.9.70"),
+        ("lmdb", "1.0.2", "LMDB 0.9.24 to 0.9.69: found 1.0.2"),
         ("jansson", "2.13.1", "jansson 2.14 or later: found 2.13.1"),
         ("jansson", "2.9", "jansson 2.14 or later: found 2.9"),
         ("jansson", "2.14", None),
@@ -69,6 +73,14 @@ def test_build_checks_library_versions(make_without_apt, tmp_path, module, versi
     (tmp_path / f"{module}.pc").write_text(f"Name: {module}\nDescription:\nVersion: {version}\n")
     problems = make_without_apt(PKG_CONFIG_PATH=str(tmp_path))
     assert [line[: len(message or "")] for line in problems] == ([message] if message else [])
+
+
+def test_build_package_and_server_accept_the_same_lmdb_versions():
+    source = (ROOT / "registry/storage/selftest_lmdb.c").read_text()
+    oldest, newest = map(int, re.search(r"PATCH_MIN = (\d+), PATCH_MAX = (\d+)", source).groups())
+    script = (ROOT / "deploy/check-libraries").read_text()
+    assert f"lmdb.h 0.9.{oldest}\n" in script and f"newest_lmdb=0.9.{newest}\n" in script
+    assert f"liblmdb0 (<< 0.9.{newest + 1})" in (ROOT / "deploy/debian/control").read_text()
 
 
 @pytest.mark.parametrize(

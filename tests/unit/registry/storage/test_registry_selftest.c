@@ -138,12 +138,13 @@ static void assert_accepted(struct differences differences)
     }
 }
 
-static void only_tested_versions_are_accepted(void **state)
+static void only_releases_of_0_9_are_accepted(void **state)
 {
     (void)state;
     assert_accepted((struct differences){0});
     assert_accepted((struct differences){.version = {0, 9, 24}});
-    assert_accepted((struct differences){.version = {0, 9, 31}});
+    assert_accepted((struct differences){.version = {0, 9, 36}});
+    assert_accepted((struct differences){.version = {0, 9, 69}});
     assert_refused((struct differences){.version = {0, 9, 23}}, "LMDB 0.9.23 is not supported");
     assert_refused((struct differences){.version = {0, 9, 70}}, "LMDB 0.9.70 is not supported");
     assert_refused((struct differences){.version = {0, 10, 24}}, "LMDB 0.10.24 is not supported");
@@ -203,7 +204,7 @@ static void an_unknown_reader_list_stops_hole_punching(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        DIRECTORY_TEST(only_tested_versions_are_accepted),
+        DIRECTORY_TEST(only_releases_of_0_9_are_accepted),
         DIRECTORY_TEST(changed_internals_fail_the_self_test),
         DIRECTORY_TEST(a_full_disk_or_an_ignored_sigchld_does_not_prevent_a_start),
         DIRECTORY_TEST(an_unknown_reader_list_stops_hole_punching),
