@@ -8,6 +8,7 @@
 #include "agent/config/config_load.h"
 #include "agent/settings/changes.h"
 #include "base/net/ip.h"
+#include "base/tls/certificate_name.h"
 #include "cluster/certificates/signer.h"
 #include "transport/keyring.h"
 

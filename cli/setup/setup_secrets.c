@@ -8,11 +8,12 @@
 #include "base/net/ip.h"
 #include "base/rand.h"
 #include "base/text/text_file.h"
+#include "base/tls/certificate_name.h"
 #include "cli/input.h"
 #include "cli/object.h"
 #include "cli/tls/pem.h"
 
-enum { FORMAT_VERSION = 1, SECRETS_SIZE_MAX = 1024 * 1024, LABEL_MAX = 63, DNS_NAME_MAX = 253 };
+enum { FORMAT_VERSION = 1, SECRETS_SIZE_MAX = 1024 * 1024 };
 
 enum {
     OF_CLUSTER = 1 << SETUP_CLUSTER,
@@ -50,18 +51,7 @@ static bool secrets_kind_has(enum setup_kind kind, const struct secrets_field *f
 
 bool setup_is_dns_name(const char *text)
 {
-    static const char characters[] =
-        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_";
-    if (strlen(text) > DNS_NAME_MAX) {
-        return false;
-    }
-    for (;;) {
-        const size_t length = strspn(text, characters);
-        if (length == 0 || length > LABEL_MAX || text[length] != '.') {
-            return length > 0 && length <= LABEL_MAX && text[length] == '\0';
-        }
-        text += length + 1;
-    }
+    return certificate_domain_is_valid(slice_str(text));
 }
 
 bool setup_is_datacenter(const char *text)

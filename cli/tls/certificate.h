@@ -3,7 +3,7 @@
 #ifndef CLI_CERTIFICATE_H_
 #define CLI_CERTIFICATE_H_
 
-#include <openssl/types.h>
+#include <openssl/x509v3.h>
 #include <stdint.h>
 
 #include "base/buf.h"
@@ -31,7 +31,7 @@ struct certificate_spec {
 };
 
 /* Appends the certificate and its key. Returns E_NOTFOUND or E_INVAL with @e if the signer, the key
- * or a name is invalid, or E_NOMEM. */
+ * or a name is invalid or clients would reject the result, or E_NOMEM. */
 int certificate_make(const struct certificate_spec *s,
                      struct buf *cert,
                      struct buf *key,
@@ -40,5 +40,12 @@ int certificate_make(const struct certificate_spec *s,
 /* Sets the version, a random serial number, and a validity period of @days from now. The period
  * ends no later than that of @limit, which may be NULL. */
 bool certificate_init(X509 *x, int days, const X509 *limit);
+/* Signs @x with the digest that suits @key. */
+bool certificate_sign(X509 *x, EVP_PKEY *key);
+/* Returns false if @name is a DNS name that breaks the rule of base/tls/certificate_name.h. */
+bool certificate_name_is_valid(const GENERAL_NAME *name);
+/* Returns 0, or E_INVAL with @e if a subject alternative name of @x is malformed, or violates a
+ * name constraint of @ca. */
+int certificate_check_names(const X509 *x, const X509 *ca, struct errmsg *e);
 
 #endif

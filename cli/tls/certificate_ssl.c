@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/rand.h"
+#include "base/tls/certificate_name.h"
 #include "base/tls/pem_hint.h"
 #include "cli/tls/pem.h"
 
@@ -98,8 +99,11 @@ static bool add_extensions(X509 *x, const struct certificate_spec *s, X509 *issu
                add(x, &ctx, NID_key_usage, "critical,digitalSignature,keyCertSign,cRLSign") &&
                (s->names == NULL || add(x, &ctx, NID_name_constraints, s->names));
     }
+    const bool can_encrypt = EVP_PKEY_is_a(X509_get0_pubkey(x), "RSA"); /* RFC 8813 */
     return ok && add(x, &ctx, NID_basic_constraints, "critical,CA:FALSE") &&
-           add(x, &ctx, NID_key_usage, "critical,digitalSignature,keyEncipherment") &&
+           add(x, &ctx, NID_key_usage,
+               can_encrypt ? "critical,digitalSignature,keyEncipherment"
+                           : "critical,digitalSignature") &&
            (s->use != CERTIFICATE_PEER ||
             add(x, &ctx, NID_ext_key_usage, "serverAuth,clientAuth")) &&
            add(x, &ctx, NID_subject_alt_name, s->names);
@@ -130,6 +134,78 @@ bool certificate_init(X509 *x, int days, const X509 *limit)
            (limit == NULL || limit_to_signer(x, limit));
 }
 
+bool certificate_sign(X509 *x, EVP_PKEY *key)
+{
+    const bool has_own_digest = EVP_PKEY_is_a(key, "ED25519") || EVP_PKEY_is_a(key, "ED448");
+    return X509_sign(x, key, has_own_digest ? NULL : EVP_sha256()) > 0;
+}
+
+bool certificate_name_is_valid(const GENERAL_NAME *name)
+{
+    return name->type != GEN_DNS || certificate_dns_name_is_valid(slice_of(
+                                        (const char *)ASN1_STRING_get0_data(name->d.dNSName),
+                                        (size_t)ASN1_STRING_length(name->d.dNSName)));
+}
+
+/* OpenSSL does not say which name violates a constraint, so this checks one name alone. */
+static bool name_is_permitted(GENERAL_NAME *name, NAME_CONSTRAINTS *constraints)
+{
+    GENERAL_NAMES *alone = sk_GENERAL_NAME_new_null();
+    X509 *trial = X509_new();
+    bool ok = trial != NULL && sk_GENERAL_NAME_push(alone, name) > 0 &&
+              X509_add1_ext_i2d(trial, NID_subject_alt_name, alone, 0, X509V3_ADD_DEFAULT) == 1;
+    if (ok) {
+        (void)X509_get_extension_flags(trial); /* it decodes the name for the next call */
+        ok = NAME_CONSTRAINTS_check(trial, constraints) == X509_V_OK;
+    }
+    X509_free(trial);
+    sk_GENERAL_NAME_free(alone);
+    return ok;
+}
+
+static void name_format(GENERAL_NAME *name, char *text, int size)
+{
+    BIO *out = BIO_new(BIO_s_mem());
+    const int length =
+        out != NULL && GENERAL_NAME_print(out, name) == 1 ? BIO_read(out, text, size - 1) : 0;
+    text[length > 0 ? length : 0] = '\0';
+    BIO_free(out);
+}
+
+int certificate_check_names(const X509 *x, const X509 *ca, struct errmsg *e)
+{
+    GENERAL_NAMES *names = X509_get_ext_d2i(x, NID_subject_alt_name, NULL, NULL);
+    NAME_CONSTRAINTS *constraints = X509_get_ext_d2i(ca, NID_name_constraints, NULL, NULL);
+    int rc = 0;
+    for (int i = 0; rc == 0 && i < sk_GENERAL_NAME_num(names); i++) {
+        GENERAL_NAME *name = sk_GENERAL_NAME_value(names, i);
+        char text[256];
+        name_format(name, text, sizeof text);
+        if (!certificate_name_is_valid(name)) {
+            rc = err_set(e, E_INVAL, "%s is not a valid DNS name", text);
+        } else if (constraints != NULL && !name_is_permitted(name, constraints)) {
+            rc = err_set(e, E_INVAL,
+                         "the CA's name constraint does not permit %s, so clients would reject the "
+                         "certificate. Use a permitted name, or rotate to a CA that was created "
+                         "with -additional-name-constraint",
+                         text);
+        }
+    }
+    NAME_CONSTRAINTS_free(constraints);
+    GENERAL_NAMES_free(names);
+    return rc;
+}
+
+static int signer_check(X509 *cert, struct errmsg *e)
+{
+    if (X509_check_ca(cert) == 0) {
+        return err_set(e, E_INVAL, "the signing certificate is not that of a CA");
+    }
+    return X509_cmp_current_time(X509_get0_notAfter(cert)) > 0
+               ? 0
+               : err_set(e, E_INVAL, "the CA has expired, or this host's clock is wrong");
+}
+
 static bool fill(X509 *x, const struct certificate_spec *s, const struct signer *by, EVP_PKEY *key)
 {
     X509_NAME *name = X509_get_subject_name(x);
@@ -139,7 +215,7 @@ static bool fill(X509 *x, const struct certificate_spec *s, const struct signer 
                                       -1, 0) == 1 &&
            X509_set_issuer_name(x, X509_get_subject_name(issuer)) == 1 &&
            X509_set_pubkey(x, key) == 1 && add_extensions(x, s, issuer) &&
-           X509_sign(x, by->cert == NULL ? key : by->key, EVP_sha256()) > 0;
+           certificate_sign(x, by->cert == NULL ? key : by->key);
 }
 
 static void take_text(BIO *from, struct buf *to)
@@ -173,9 +249,8 @@ int certificate_make(const struct certificate_spec *s,
     int rc = s->signer_cert_pem.len > 0 ? signer_parse(&by, s, e)
              : s->signer_cert != NULL   ? signer_load(&by, s, e)
                                         : 0;
-    if (rc == 0 && s->expires_by_signer && by.cert != NULL &&
-        X509_cmp_current_time(X509_get0_notAfter(by.cert)) <= 0) {
-        rc = err_set(e, E_INVAL, "the CA has expired, or this host's clock is wrong");
+    if (rc == 0 && by.cert != NULL) {
+        rc = signer_check(by.cert, e);
     }
     if (rc == 0) {
         ERR_clear_error();
@@ -183,6 +258,9 @@ int certificate_make(const struct certificate_spec *s,
         X509 *x = own == NULL ? NULL : X509_new();
         bool ok = x != NULL && fill(x, s, &by, own) && write_pem(x, own, cert, key);
         rc = ok ? 0 : ssl_error(e, "cannot create the certificate");
+        if (ok && by.cert != NULL) {
+            rc = certificate_check_names(x, by.cert, e);
+        }
         if (ok && s->outlasts_signer != NULL && by.cert != NULL) {
             *s->outlasts_signer =
                 ASN1_TIME_compare(X509_get0_notAfter(x), X509_get0_notAfter(by.cert)) > 0;

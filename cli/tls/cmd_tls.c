@@ -7,6 +7,7 @@
 
 #include "base/durable.h"
 #include "base/rand.h"
+#include "base/tls/certificate_name.h"
 #include "cli/command.h"
 #include "cli/tls/certificate.h"
 #include "cli/tls/tls_flags.h"
@@ -15,7 +16,7 @@ enum { FILES_MAX = 10000, PATH_SIZE = 512 };
 
 static int check_common(const char *domain, uint64_t days)
 {
-    if (!tls_flags_is_name(domain)) {
+    if (!certificate_domain_is_valid(slice_str(domain))) {
         return cli_error("-domain: \"%s\" is not a valid domain", domain);
     }
     return tls_flags_check_days(days);
@@ -91,8 +92,11 @@ static int ca_run(struct cli_call *call)
     struct buf *allowed = cli_buf(call);
     buf_printf(allowed, "critical,permitted;DNS:%s,permitted;DNS:localhost", domain);
     for (size_t i = 0; i < v->more.n; i++) {
-        if (!tls_flags_is_name(v->more.items[i])) {
-            return cli_error("\"%s\" is not a valid DNS name", v->more.items[i]);
+        if (!certificate_domain_is_valid(slice_str(v->more.items[i]))) {
+            return cli_error(
+                "-additional-name-constraint: \"%s\" is not a valid DNS name, such as "
+                "example.com, which also permits its subdomains",
+                v->more.items[i]);
         }
         buf_printf(allowed, ",permitted;DNS:%s", v->more.items[i]);
     }
@@ -173,7 +177,8 @@ static int check_cert(const struct cert_values *v,
     if (v->node != NULL && !v->server) {
         return cli_error("-node requires -server");
     }
-    if (!tls_flags_is_name(dc) || (v->node != NULL && !tls_flags_is_name(v->node))) {
+    if (!certificate_domain_is_valid(slice_str(dc)) ||
+        (v->node != NULL && !certificate_dns_name_is_valid(slice_str(v->node)))) {
         return cli_error("-dc and -node must be valid DNS names");
     }
     return check_common(domain, days);

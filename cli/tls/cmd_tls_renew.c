@@ -225,7 +225,8 @@ const struct cli_command cli_tls_cert_renew = {
     .help =
         "Renews each certificate in this host's configuration that has fewer than 90 of 365 days "
         "left, has expired, is not yet valid, or lacks an additional name. The new certificate has "
-        "the same key, subject, names and usages, and never outlasts the CA. Running agents load "
+        "the same key, subject, names and usages, and never outlasts the CA. It omits "
+        "malformed DNS names, which clients reject. Running agents load "
         "it within 5 s. `rollcall-renew.timer` runs this command daily as root.\n\n"
         "It refuses a CA certificate, a revoked certificate, and a certificate of another CA. If "
         "nothing is due, it prints only to a terminal. It exits with 1 if any certificate could "

@@ -21,7 +21,8 @@ struct reissue_spec {
 bool reissue_adds_names(const struct reissue_spec *spec);
 
 /* Returns a certificate with the key, subject, names and usages of the old one, which the caller
- * frees. Returns NULL with @e after an error, or if a client would reject the certificate. */
+ * frees. It omits malformed DNS names. Returns NULL with @e after an error, or if a client would
+ * reject the certificate. */
 X509 *reissue_certificate(const struct reissue_spec *spec, struct errmsg *e);
 
 #endif

@@ -15,11 +15,16 @@ static bool reissue_has_name(const GENERAL_NAMES *names, GENERAL_NAME *wanted)
     return false;
 }
 
-/* Returns the old and the additional names, or NULL after an error. */
+/* Returns the valid old names and the additional names, or NULL after an error. */
 static GENERAL_NAMES *reissue_names(const struct reissue_spec *spec, int *added)
 {
     GENERAL_NAMES *names = X509_get_ext_d2i(spec->old, NID_subject_alt_name, NULL, NULL);
     names = names != NULL ? names : GENERAL_NAMES_new();
+    for (int i = sk_GENERAL_NAME_num(names) - 1; i >= 0; i--) {
+        if (!certificate_name_is_valid(sk_GENERAL_NAME_value(names, i))) {
+            GENERAL_NAME_free(sk_GENERAL_NAME_delete(names, i));
+        }
+    }
     *added = 0;
     if (names == NULL || spec->more_names[0] == '\0') {
         return names;
@@ -88,17 +93,30 @@ static bool reissue_extensions(X509 *x, const struct reissue_spec *spec, GENERAL
                                     X509V3_ADD_DEFAULT) == 1);
 }
 
+/* Removes keyEncipherment if the key cannot encrypt (RFC 8813), and another usage remains. */
+static bool reissue_correct_usage(X509 *x)
+{
+    enum { DIGITAL_SIGNATURE = 0, KEY_ENCIPHERMENT = 2 }; /* bits of the extension */
+    int is_critical;
+    ASN1_BIT_STRING *usage = X509_get_ext_d2i(x, NID_key_usage, &is_critical, NULL);
+    const bool ok =
+        ASN1_BIT_STRING_get_bit(usage, DIGITAL_SIGNATURE) == 0 ||
+        EVP_PKEY_is_a(X509_get0_pubkey(x), "RSA") ||
+        (ASN1_BIT_STRING_set_bit(usage, KEY_ENCIPHERMENT, 0) == 1 &&
+         X509_add1_ext_i2d(x, NID_key_usage, usage, is_critical, X509V3_ADD_REPLACE) == 1);
+    ASN1_BIT_STRING_free(usage);
+    return ok;
+}
+
 static X509 *reissue_sign(const struct reissue_spec *spec, GENERAL_NAMES *names)
 {
-    const bool has_own_digest =
-        EVP_PKEY_is_a(spec->ca_key, "ED25519") || EVP_PKEY_is_a(spec->ca_key, "ED448");
     X509 *x = X509_new();
     if (x != NULL && certificate_init(x, spec->days, spec->ca) &&
         X509_set_subject_name(x, X509_get_subject_name(spec->old)) == 1 &&
         X509_set_issuer_name(x, X509_get_subject_name(spec->ca)) == 1 &&
         X509_set_pubkey(x, X509_get0_pubkey(spec->old)) == 1 &&
-        reissue_extensions(x, spec, names) &&
-        X509_sign(x, spec->ca_key, has_own_digest ? NULL : EVP_sha256()) > 0) {
+        reissue_extensions(x, spec, names) && reissue_correct_usage(x) &&
+        certificate_sign(x, spec->ca_key)) {
         return x;
     }
     X509_free(x);
@@ -123,64 +141,26 @@ static int reissue_verify(const struct reissue_spec *spec, X509 *x)
     return result;
 }
 
-static bool reissue_is_constraint_error(int code)
-{
-    return code == X509_V_ERR_PERMITTED_VIOLATION || code == X509_V_ERR_EXCLUDED_VIOLATION;
-}
-
-/* OpenSSL does not say which name violates a constraint, so this tries each name alone. */
-static const GENERAL_NAME *reissue_forbidden_name(const struct reissue_spec *spec,
-                                                  const GENERAL_NAMES *names)
-{
-    for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {
-        GENERAL_NAME *name = sk_GENERAL_NAME_value(names, i);
-        GENERAL_NAMES *alone = sk_GENERAL_NAME_new_null();
-        X509 *trial = sk_GENERAL_NAME_push(alone, name) > 0 ? reissue_sign(spec, alone) : NULL;
-        const int code = reissue_verify(spec, trial);
-        X509_free(trial);
-        sk_GENERAL_NAME_free(alone);
-        if (reissue_is_constraint_error(code)) {
-            return name;
-        }
-    }
-    return NULL;
-}
-
-static void reissue_explain_constraint(const GENERAL_NAME *name, struct errmsg *e)
-{
-    char text[256] = "one of its names";
-    BIO *out = BIO_new(BIO_s_mem());
-    GENERAL_NAME *copy = name != NULL ? GENERAL_NAME_dup(name) : NULL;
-    if (out != NULL && copy != NULL && GENERAL_NAME_print(out, copy) == 1) {
-        const int length = BIO_read(out, text, sizeof text - 1);
-        text[length > 0 ? length : 0] = '\0';
-    }
-    GENERAL_NAME_free(copy);
-    BIO_free(out);
-    (void)err_set(e, E_INVAL,
-                  "the CA's name constraint does not permit %s, so clients would reject the "
-                  "certificate. Use a permitted name, or rotate to a CA that was created with "
-                  "-additional-name-constraint",
-                  text);
-}
-
 X509 *reissue_certificate(const struct reissue_spec *spec, struct errmsg *e)
 {
     int added;
     GENERAL_NAMES *names = reissue_names(spec, &added);
     X509 *x = names != NULL ? reissue_sign(spec, names) : NULL;
-    const int code = reissue_verify(spec, x);
+    GENERAL_NAMES_free(names);
     if (x == NULL) {
         const char *why = ERR_reason_error_string(ERR_peek_error());
         (void)err_set(e, E_INVAL, "signing failed: %s", why != NULL ? why : "unknown cause");
-    } else if (reissue_is_constraint_error(code)) {
-        reissue_explain_constraint(reissue_forbidden_name(spec, names), e);
-    } else if (code != X509_V_OK) {
+        return NULL;
+    }
+    const int code = reissue_verify(spec, x);
+    if (code != X509_V_OK) {
         (void)err_set(e, E_INVAL,
                       "clients would reject the new certificate: %s. Check the CA's file",
                       X509_verify_cert_error_string(code));
     }
-    GENERAL_NAMES_free(names);
+    if (code == X509_V_ERR_PERMITTED_VIOLATION || code == X509_V_ERR_EXCLUDED_VIOLATION) {
+        (void)certificate_check_names(x, spec->ca, e); /* it names the cause if it finds one */
+    }
     if (code != X509_V_OK) {
         X509_free(x);
         return NULL;

@@ -1,18 +1,10 @@
 #include "cli/tls/tls_flags.h"
 
-#include <string.h>
-
 #include "base/net/ip.h"
+#include "base/tls/certificate_name.h"
 #include "cli/output.h"
 
 enum { DAYS_MAX = 36500 };
-
-bool tls_flags_is_name(const char *text)
-{
-    size_t n = strlen(text);
-    return n > 0 && n < 254 &&
-           strspn(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.*") == n;
-}
 
 int tls_flags_check_days(uint64_t days)
 {
@@ -25,9 +17,11 @@ int tls_flags_add_names(struct buf *out,
                         const struct flag_list *addresses)
 {
     for (size_t i = 0; i < names->n; i++) {
-        if (!tls_flags_is_name(names->items[i])) {
-            return cli_error("-additional-dnsname: \"%s\" is not a valid DNS name",
-                             names->items[i]);
+        if (!certificate_dns_name_is_valid(slice_str(names->items[i]))) {
+            return cli_error(
+                "-additional-dnsname: \"%s\" is not a valid DNS name, such as "
+                "a.example.com or *.example.com",
+                names->items[i]);
         }
         buf_printf(out, ",DNS:%s", names->items[i]);
     }

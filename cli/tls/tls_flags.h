@@ -5,8 +5,6 @@
 #include "base/buf.h"
 #include "base/text/flags.h"
 
-/* Accepts only the characters of a host name, which have no special meaning to OpenSSL. */
-bool tls_flags_is_name(const char *text);
 int tls_flags_check_days(uint64_t days);
 /* Appends ",DNS:name" for each -additional-dnsname, and ",IP:address" for each
  * -additional-ipaddress. */

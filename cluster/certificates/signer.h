@@ -55,7 +55,4 @@ bool certificate_signer_verify(struct certificate_signer *signer,
                                int64_t now_ns,
                                char node[CERTIFICATE_NODE_SIZE]);
 
-/* Returns whether a request may contain @name, a host name with an optional leading "*.". */
-bool certificate_dns_name_is_valid(struct slice name);
-
 #endif

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/rand.h"
+#include "base/tls/certificate_name.h"
 
 #define COMMON_NAME "Rollcall client agent"
 
@@ -62,18 +63,6 @@ void certificate_signer_free(struct certificate_signer *signer)
 }
 
 /* ---- names ---- */
-
-bool certificate_dns_name_is_valid(struct slice name)
-{
-    const size_t start = name.len > 2 && memcmp(name.p, "*.", 2) == 0 ? 2 : 0;
-    for (size_t i = start; i < name.len; i++) {
-        const char c = name.p[i];
-        if (!isalnum((unsigned char)c) && c != '-' && c != '_' && c != '.') {
-            return false;
-        }
-    }
-    return name.len > 0 && name.len < DNS_NAME_SIZE;
-}
 
 /* Adds @text as a name of @type, GEN_DNS or GEN_IPADD. */
 static bool signer_add_name(GENERAL_NAMES *names, int type, struct slice text)
