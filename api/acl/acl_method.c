@@ -11,8 +11,10 @@
 #include "api/acl/acl_claims.h"
 #include "api/acl/jwks.h"
 #include "api/acl/token_review.h"
+#include "api/endpoints/acl_secret.h"
 #include "api/json/weak_decode.h"
 #include "base/duration.h"
+#include "base/text/json_member.h"
 #include "registry/acl/acl_builtin.h"
 
 #define SECOND_NS INT64_C(1000000000)
@@ -166,6 +168,44 @@ int acl_method_take_config(const struct decode_memory *m, struct reg_acl *method
     json_decref(config);
     json_decref(given);
     return rc;
+}
+
+/* Sets each spelling of ServiceAccountJWT to @jwt. With @only_hidden, other values than ACL_HIDDEN
+ * stay. The Config becomes empty if memory is exhausted. */
+static void method_replace_jwt(struct api_req *r,
+                               struct reg_acl *method,
+                               struct slice jwt,
+                               bool only_hidden)
+{
+    json_t *config = acl_method_config(method);
+    bool is_changed = config == NULL && !only_hidden;
+    bool ok = true;
+    for (void *at = json_object_iter(config); at != NULL; at = json_object_iter_next(config, at)) {
+        const struct slice value = slice_str(json_string_value(json_object_iter_value(at)));
+        if (strcasecmp(json_object_iter_key(at), "ServiceAccountJWT") == 0 && value.len > 0 &&
+            (!only_hidden || slice_eq(value, ACL_HIDDEN))) {
+            is_changed = true;
+            ok = ok && json_object_iter_set_new(config, at, json_stringn(jwt.p, jwt.len)) == 0;
+        }
+    }
+    if (is_changed) {
+        char *text = ok ? json_dumps(config, JSON_COMPACT) : NULL;
+        method->config = api_copy(r, slice_str(text));
+        free(text);
+    }
+    json_decref(config);
+}
+
+void acl_method_hide_jwt(struct api_req *r, struct reg_acl *method)
+{
+    method_replace_jwt(r, method, ACL_HIDDEN, false);
+}
+
+void acl_method_keep_jwt(struct api_req *r, struct reg_acl *method, struct slice stored)
+{
+    json_t *config = acl_method_config(&(struct reg_acl){.config = stored});
+    method_replace_jwt(r, method, slice_str(json_member_text(config, "ServiceAccountJWT")), true);
+    json_decref(config);
 }
 
 void acl_method_show_config(struct json *j, const struct reg_acl *method)

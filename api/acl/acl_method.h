@@ -20,6 +20,11 @@ int acl_binding_check(struct api_req *r, const struct reg_acl *binding, struct e
  * that counts, for older servers, too. 0, or E_INVAL with @e: one is there twice with two values.
  */
 int acl_method_take_config(const struct decode_memory *m, struct reg_acl *method, struct errmsg *e);
+/* Replaces ServiceAccountJWT in the Config of @method with ACL_HIDDEN. */
+void acl_method_hide_jwt(struct api_req *r, struct reg_acl *method);
+/* Replaces a ServiceAccountJWT of ACL_HIDDEN in the Config of @method with that of the Config
+ * @stored, which may be empty. */
+void acl_method_keep_jwt(struct api_req *r, struct reg_acl *method, struct slice stored);
 /* Config as it came, as one value. */
 void acl_method_show_config(struct json *j, const struct reg_acl *method);
 

@@ -1,5 +1,6 @@
 /* Lists and single objects of the ACLs. The endpoint tells the kind. */
 #include "api/acl/acl_body.h"
+#include "api/acl/acl_method.h"
 #include "api/acl/acl_write.h"
 #include "api/acl/handlers.h"
 #include "api/endpoints/acl_secret.h"
@@ -47,6 +48,9 @@ static void watch_kind(struct api_req *r, struct api_resource *res, enum reg_acl
     if (kind == REG_ACL_TOKEN) {
         handler_watch(res, REG_W_ACL_ROLES, none);
         res->private_body = true; /* what has expired is not shown, and nothing tells of that */
+    }
+    if (kind == REG_ACL_METHOD) {
+        res->private_body = true; /* the caller's permissions decide on ServiceAccountJWT */
     }
     res->index = reg_index(r->reader, reg_acl_watch(kind), none);
 }
@@ -289,6 +293,9 @@ void acl_object_render(struct api_req *r, struct buf *out)
     struct json j = json_to(out);
     if (!find(r, &a)) {
         return; /* within the same bracket it was there */
+    }
+    if (a.kind == REG_ACL_METHOD && !acl_may(r->acl, ACL_ACL, none, ACL_WRITE)) {
+        acl_method_hide_jwt(r, &a);
     }
     const struct slice secret = secret_of(r, &a, api_buf(r));
     if (a.kind != REG_ACL_TOKEN || !api_flag(r, "expanded")) {

@@ -362,6 +362,9 @@ void acl_method_put(struct api_req *r)
                         .locality = b.locality,
                         .bind_name = b.bind_name,
                         .ttl_ns = b.ttl_ns};
+    struct slice stored = {NULL, 0}; /* a new method has none */
+    (void)find_text(r, REG_ACL_METHOD, b.id, offsetof(struct reg_acl, config), &stored);
+    acl_method_keep_jwt(r, &a, stored);
     struct decode_memory m = handler_memory(r);
     if (acl_method_take_config(&m, &a, &e) != 0 || acl_method_check(&m, &a, &e) != 0) {
         api_reply_error(r, 500, "%s", e.text);

@@ -91,6 +91,25 @@ def test_login_uses_the_reviewed_account_and_its_annotation(node, api):
     assert log_in(node, method, POD) == (200, "cart")
 
 
+@pytest.mark.parametrize("field", ["ServiceAccountJWT", "serviceaccountjwt"])
+def test_only_acl_write_reveals_the_reviewer_token(node, api, field):
+    config = {"Host": api.url, "CACert": api.config["CACert"], field: REVIEWER}
+    name, reader = add_method(node, config), node.create_token('acl = "read"')
+    path = f"/v1/acl/auth-method/{name}"
+    at = node.get(path)["ModifyIndex"]
+    for query in ("", "?stale", f"?at={at}"):
+        assert node.get(path + query)["Config"] == config
+        assert node.get(path + query, token=reader)["Config"] == config | {field: "<hidden>"}
+    for command in (f"read -name={name}", f"read -name={name} -format=json", "list -format=json"):
+        assert REVIEWER not in node.output("acl", "auth-method", *command.split(), token=reader)
+
+    node.put(path, node.get(path, token=reader) | {"Description": "changed"})
+    node.output("acl", "auth-method", "update", f"-name={name}", "-max-token-ttl=1h")
+    assert node.get(path)["Config"] == config
+    assert log_in(node, name, POD) == (200, "web")
+    assert put_method(node, config | {field: "<hidden>"}, "copy").status == 500
+
+
 def test_errors_name_their_cause(node, api):
     method = add_method(node, api.config)
     for path, response, status, words in (
