@@ -78,7 +78,7 @@ static int import_copy_tokens(const struct from_consul *import, struct errmsg *e
     if (!import->config->acl_persist_tokens) {
         log_warn(IMPORT_LOG,
                  "The tokens in Consul's acl-tokens.json are not used, because "
-                 "acl.enable_token_persistence is not set. Set them in acl.tokens if the agent "
+                 "acl.enable_token_persistence is false. Set them in acl.tokens if the agent "
                  "needs them");
         return 0;
     }

@@ -30,16 +30,21 @@ static const char *const names[ACL_OWN_TOKENS] = {
     [ACL_OWN_DNS] = "dns",
 };
 
+/* Consul's file and that of an earlier release lack this key, and their programs ignore it. */
+static const char fingerprints_key[] = "configured_fingerprints";
+
 /* ---- the file ---- */
 
 /* acl_config.keep */
 static int acl_setup_keep_tokens(void *arg, const struct acl_config *c, struct errmsg *e)
 {
     const struct acl_setup *s = arg;
-    json_t *root = json_object();
+    json_t *root = json_pack("{s:{}}", fingerprints_key);
     for (int i = 0; i < ACL_OWN_TOKENS; i++) {
         if (c->given[i]) { /* what the configuration says may change there */
             (void)json_object_set_new(root, names[i], json_string(c->tokens[i])); /* see below */
+            (void)json_object_set_new(json_object_get(root, fingerprints_key), names[i],
+                                      json_integer((json_int_t)c->configured[i]));
         }
     }
     char *text = json_dumps(root, JSON_INDENT(2));
@@ -72,6 +77,8 @@ static int acl_setup_load_tokens(void *arg, struct acl_own_tokens *out, struct e
                          s->tokens, ACL_SECRET_MAX);
         } else if (token.len > 0) {
             memcpy(out->secrets[i], token.p, token.len);
+            out->configured[i] = (uint64_t)json_integer_value(
+                json_object_get(json_object_get(root, fingerprints_key), names[i]));
         }
     }
     json_decref(root);
@@ -167,14 +174,14 @@ int acl_setup_tokens(struct acl_setup *s, const struct config *c, struct errmsg 
     }
     for (int i = 0; i < ACL_OWN_TOKENS; i++) {
         if (conflicts[i] == ACL_OWN_IGNORED_CONFIGURED) {
-            log_warn("acl",
-                     "Ignoring a configured token, because a persisted one takes precedence. "
-                     "Change it with `rollcall acl set-agent-token`: type=%s",
+            log_info("acl",
+                     "Ignoring a configured token until it changes, because `rollcall acl "
+                     "set-agent-token` has replaced it: type=%s",
                      names[i]);
         } else if (conflicts[i] == ACL_OWN_REPLACED_API) {
             log_warn("acl",
-                     "The configured token replaces a token from `rollcall acl set-agent-token` "
-                     "that is not persisted: type=%s",
+                     "The configured token replaces a token from `rollcall acl set-agent-token`: "
+                     "type=%s",
                      names[i]);
         }
     }
@@ -331,7 +338,7 @@ static int acl_setup_salt(struct reg_reader *rd,
     return err_set(e, E_UNKNOWN, "the token salt was not stored");
 }
 
-/* A token with this secret, unless there is one. @verb: how it is made. */
+/* A token with this secret, unless there is one or it was revoked. @verb: how it is made. */
 static int acl_setup_ensure_token(struct reg_reader *rd,
                                   struct reg_proposer *proposer,
                                   enum reg_acl_verb verb,

@@ -278,7 +278,7 @@ const struct setting setting_table[] = {
      .deprecated = {"acl_default_policy"}, .alias_rule = ALIAS_UNLESS_WEAKER},
     {"acl.down_policy", STRING(acl_down_policy, NULL), .deprecated = {"acl_down_policy"},
      .alias_rule = ALIAS_UNLESS_WEAKER},
-    {"acl.enable_token_persistence", BOOL(acl_persist_tokens, false), .change = ON_RELOAD},
+    {"acl.enable_token_persistence", BOOL(acl_persist_tokens, true), .change = ON_RELOAD},
     {"acl.replace_with_primary", BOOL(acl_replace_with_primary, false)},
     {"acl.readable_secrets", BOOL(acl_readable, true)},
     {"acl.enable_key_list_policy", BOOL(acl_key_list, false), .change = SAME_ON_ALL_SERVERS,

@@ -141,7 +141,7 @@ enum acl_verbs {
         S(v, WRITE, "kubernetes-service-account-jwt", kubernetes_jwt, "jwt|@file|-",             \
           "Service account token with which the servers call the TokenReview API."),             \
         S(v, WRITE, "max-token-ttl", max_ttl, "duration",                                        \
-          "Lifetime of the tokens that the auth method issues."),                                \
+          "Lifetime of the tokens that the auth method issues. With 0, they never expire."),     \
         S(v, WRITE, "token-locality", locality, "local|global",                                  \
           "Locality of the tokens that the auth method issues."),                                \
         S(v, WRITE, "token-name-format", name_format, "text",                                    \

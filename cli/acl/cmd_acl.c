@@ -49,6 +49,17 @@ static int run_create(struct cli_call *call)
     return acl_send(cli_request(call, "PUT", "/v1/acl/%s", acl_kind_of(call)->name), object, "");
 }
 
+static int run_create_method(struct cli_call *call)
+{
+    const struct acl_values *v = call->values;
+    if (slice_str(v->max_ttl).len == 0) {
+        return cli_usage_error(call,
+                               "Missing -max-token-ttl: give the lifetime of the tokens that "
+                               "logins create, such as 1h, or 0 for tokens that never expire");
+    }
+    return run_create(call);
+}
+
 static int run_read(struct cli_call *call)
 {
     const struct acl_values *v = call->values;
@@ -184,22 +195,6 @@ static int run_bootstrap(struct cli_call *call)
     return acl_send(cli_request(call, "PUT", "/v1/acl/bootstrap"), body, "");
 }
 
-/* Warns if the server reports that it keeps agent tokens in memory only. The token is already set,
- * so a server that does not report the setting causes neither a warning nor an error. */
-static void warn_unless_persisted(struct cli_call *call, const char *type)
-{
-    struct cli_request *q = cli_get(call, "/v1/agent/self");
-    (void)cli_try(q);
-    const json_t *tokens = json_object_get(json_object_get(q->json, "DebugConfig"), "ACLTokens");
-    if (json_is_false(json_object_get(tokens, "EnablePersistence"))) {
-        (void)cli_error(
-            "Warning: the agent will lose the %s token when it restarts. Set "
-            "acl.enable_token_persistence = true, reload the agent and run this command again, "
-            "or set the token under acl.tokens in its configuration.",
-            type);
-    }
-}
-
 static int run_set_agent_token(struct cli_call *call)
 {
     const char *type = call->args[0];
@@ -209,7 +204,6 @@ static int run_set_agent_token(struct cli_call *call)
     if (!cli_send(q, "Failed to set ACL token \"%s\"", type)) {
         return 1;
     }
-    warn_unless_persisted(call, type);
     return cli_println("ACL token \"%s\" set successfully", type);
 }
 
@@ -230,11 +224,12 @@ static int run_set_agent_token(struct cli_call *call)
 COMMAND(cli_acl_auth_method_create,
         "acl auth-method create",
         METHOD_FLAGS(CREATE),
-        run_create,
+        run_create_method,
         "Create an auth method",
         "Creates an auth method, which lets clients exchange an external JWT for an ACL token with "
-        "`rollcall login`. Binding rules determine the permissions of these tokens.",
-        "rollcall acl auth-method create -name=ci -type=jwt -config=@ci.json");
+        "`rollcall login`. Binding rules determine the permissions of these tokens. "
+        "-max-token-ttl is required.",
+        "rollcall acl auth-method create -name=ci -type=jwt -max-token-ttl=1h -config=@ci.json");
 COMMAND(cli_acl_auth_method_delete,
         "acl auth-method delete",
         METHOD_FLAGS(DELETE),
@@ -470,10 +465,8 @@ const struct cli_command cli_acl_set_agent_token = {
     .help =
         "Sets one of the tokens of the server or client agent that receives the request. TYPE is "
         "default, agent, agent_recovery, replication, dns or config_file_service_registration.\n\n"
-        "The agent loses the token when it restarts, unless acl.enable_token_persistence is true "
-        "in its configuration. Without that setting, a reload also replaces the token if the "
-        "configuration has one of the same type. The command prints a warning if the token is not "
-        "persisted.",
+        "The agent stores the token in its data directory, unless acl.enable_token_persistence is "
+        "false. A later change of the same token in the configuration replaces it.",
     .example = "rollcall acl set-agent-token dns \"$SECRET_ID\"",
     .api = CLI_QUERY_API,
     .run = run_set_agent_token,

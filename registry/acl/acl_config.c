@@ -5,7 +5,9 @@
 
 #include <openssl/crypto.h>
 
+#include "base/log/log.h"
 #include "registry/acl/acl_alias.h"
+#include "registry/acl/acl_book.h"
 
 void acl_config_init(struct acl_config *c)
 {
@@ -54,11 +56,27 @@ static void acl_own_store(struct acl_config *c,
     (void)atomic_fetch_add(&c->version, 1); /* only the change matters */
 }
 
+/* Returns a number of 48 bits, which every JSON program preserves. It is not 0. */
+static uint64_t acl_own_fingerprint(struct slice token)
+{
+    unsigned char hash[REG_ACL_HASH];
+    acl_secret_hash(slice_of(NULL, 0), token, hash);
+    struct rd in = rd_of(slice_of((const char *)hash, sizeof hash));
+    return rd_u64(&in) >> 16 | 1;
+}
+
 static enum acl_own_conflict acl_own_reload_token(struct acl_config *c,
                                                   enum acl_own_token which,
                                                   struct slice configured,
-                                                  struct slice persisted)
+                                                  const struct acl_own_tokens *saved)
 {
+    const struct slice persisted = slice_str(saved->secrets[which]);
+    const bool is_reconfigured = configured.len > 0 && saved->configured[which] != 0 &&
+                                 saved->configured[which] != c->configured[which];
+    if (persisted.len > 0 && is_reconfigured) {
+        acl_own_store(c, which, configured, false);
+        return slice_eq(configured, persisted) ? ACL_OWN_NO_CONFLICT : ACL_OWN_REPLACED_API;
+    }
     if (persisted.len > 0) {
         acl_own_store(c, which, persisted, true);
         return configured.len > 0 && !slice_eq(configured, persisted) ? ACL_OWN_IGNORED_CONFIGURED
@@ -90,11 +108,23 @@ int acl_own_reload(struct acl_config *c,
     pthread_mutex_lock(&c->lock); /* it covers load(), so that no concurrent change is lost */
     c->persists = persists;
     rc = persists ? c->load(c->arg, &persisted, e) : 0;
+    if (rc != 0) {
+        OPENSSL_cleanse(&persisted, sizeof persisted);
+    }
+    bool is_outdated = false;
     for (int i = 0; i < ACL_OWN_TOKENS; i++) {
+        c->configured[i] = acl_own_fingerprint(slice_str(configured[i]));
+        is_outdated = is_outdated || (persisted.secrets[i][0] != '\0' &&
+                                      persisted.configured[i] != c->configured[i]);
         if (rc == 0 || !c->given[i]) {
             conflicts[i] = acl_own_reload_token(c, (enum acl_own_token)i, slice_str(configured[i]),
-                                                slice_str(rc == 0 ? persisted.secrets[i] : NULL));
+                                                &persisted);
         }
+    }
+    /* The next load reaches the same result from the old file, so an agent can start with it. */
+    struct errmsg cause;
+    if (is_outdated && c->keep(c->arg, c, &cause) != 0) {
+        log_warn("acl", "Cannot update the persisted tokens: error=\"%s\"", cause.text);
     }
     pthread_mutex_unlock(&c->lock);
     OPENSSL_cleanse(&persisted, sizeof persisted);

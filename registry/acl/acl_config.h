@@ -40,6 +40,7 @@ struct acl_sealer {
 /* One token of each kind; an empty string means none. */
 struct acl_own_tokens {
     char secrets[ACL_OWN_TOKENS][ACL_SECRET_MAX + 1];
+    uint64_t configured[ACL_OWN_TOKENS]; /* acl_config.configured when they were saved, or 0 */
 };
 
 /* Which token a reload has dropped, if the configuration and the API disagree. */
@@ -72,7 +73,8 @@ struct acl_config {
     bool persists;
     bool given[ACL_OWN_TOKENS]; /* by acl_own_set() */
     char tokens[ACL_OWN_TOKENS][ACL_SECRET_MAX + 1];
-    struct hash_table alias_secrets; /* acl_alias.h */
+    uint64_t configured[ACL_OWN_TOKENS]; /* fingerprints of the configured tokens; never 0 */
+    struct hash_table alias_secrets;     /* acl_alias.h */
 };
 
 /* @c is zeroed but for the settings. */
@@ -83,7 +85,8 @@ struct slice acl_own_get(struct acl_config *c,
                          enum acl_own_token which,
                          char room[ACL_SECRET_MAX + 1]);
 /* Sets each token to the first of these that exists: the persisted one if @persists, the
- * @configured one (which may be NULL), and the one from acl_own_set(). Otherwise it is cleared.
+ * @configured one (which may be NULL), and the one from acl_own_set(). Otherwise it is cleared. A
+ * configured token that has changed since the persisted one was saved replaces it.
  *
  * Returns 0; E_TOOBIG if a configured token is too long, and nothing changes; or the error of
  * load(), and the tokens from acl_own_set() are then treated as persisted. */

@@ -39,7 +39,8 @@ def sign(key, claims):
 
 
 def create_method(server, name, config, *flags, kind="jwt", status=0):
-    args = ["-name", name, "-type", kind, *flags, "-config", json.dumps(config)]
+    args = ["-name", name, "-type", kind, "-max-token-ttl=0", *flags]
+    args += ["-config", json.dumps(config)]
     server.output("acl", "auth-method", "create", *args, status=status)
 
 

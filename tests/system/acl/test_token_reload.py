@@ -26,11 +26,12 @@ def accepted(node):
     return [s for s in secrets if node.request("GET", "/v1/agent/self", token=s).status == 200]
 
 
-def test_configured_tokens_replace_those_that_are_not_persisted(node):
+@pytest.mark.parametrize("persists", [False, True])
+def test_newly_configured_tokens_replace_those_of_the_api(node, persists):
     for kind in KINDS:
         node.put(f"/v1/agent/token/{kind}", {"Token": "api"})
     assert accepted(node) == ["api"]
-    configure(node, False, **dict.fromkeys(KINDS, node.token) | {"agent_recovery": "file"})
+    configure(node, persists, **dict.fromkeys(KINDS, node.token) | {"agent_recovery": "file"})
     assert accepted(node) == ["file"]
     assert node.query("consul.service.consul").answer
     for kind in KINDS:
@@ -50,11 +51,37 @@ def test_reload_keeps_api_tokens_that_are_not_configured(node, persists):
     assert node.request("GET", "/v1/kv/key", token=None).status == 404
 
 
+def test_the_token_that_changed_last_applies_after_a_restart(node):
+    def restart_with(secret):
+        node.config["acl"]["tokens"]["agent_recovery"] = secret
+        node.restart()
+        return accepted(node)
+
+    assert restart_with("file") == ["file"]
+    result = node.cli("acl", "set-agent-token", "agent_recovery", "api")
+    assert (result.returncode, result.stderr) == (0, b"")
+    assert restart_with("file") == ["api"]
+    assert restart_with("edited") == ["edited"]
+    assert restart_with("file") == ["file"]
+
+    node.put("/v1/agent/token/agent_recovery", {"Token": "api"})
+    assert restart_with("") == ["api"]
+    assert restart_with("file") == ["file"]
+
+
+def test_file_of_consul_applies_until_the_configuration_changes(node):
+    (node.data_dir / "acl-tokens.json").write_text(json.dumps({"agent_recovery": "api"}))
+    configure(node, True, agent_recovery="file")
+    assert accepted(node) == ["api"]
+    configure(node, True, agent_recovery="edited")
+    assert accepted(node) == ["edited"]
+
+
 def test_persisted_tokens_take_precedence(node):
     path = node.data_dir / "acl-tokens.json"
-    configure(node, True)
-    node.put("/v1/agent/token/agent_recovery", {"Token": "api"})
     configure(node, True, agent_recovery="file")
+    node.put("/v1/agent/token/agent_recovery", {"Token": "api"})
+    node.reload()
     assert accepted(node) == ["api"]
     node.wait_logged("Ignoring a configured token", "type=agent_recovery")
     configure(node, False)

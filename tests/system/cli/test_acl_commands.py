@@ -298,10 +298,22 @@ def test_help_lists_every_option_of_consul(acl, command):
         assert "description" not in listed
 
 
+def test_new_auth_method_needs_a_token_lifetime(server):
+    node = server(acl=True)
+    create = ["acl", "auth-method", "create", "-type=jwt", '-config={"JWKSURL":"https://a.test"}']
+    for flags in ([], ["-max-token-ttl="]):
+        assert "Missing -max-token-ttl" in node.output(*create, "-name=a", *flags, status=1)
+    node.output(*create, "-name=b", "-max-token-ttl=0")
+    node.output(*create, "-name=c", "-max-token-ttl=1h")
+    node.output("acl", "auth-method", "update", "-name=c", "-description=changed")
+    lifetimes = {m["Name"]: m.get("MaxTokenTTL") for m in node.get("/v1/acl/auth-methods")}
+    assert lifetimes == {"b": None, "c": "1h0m0s"}
+
+
 def test_binding_rules_are_listed_by_auth_method(acl):
     config = json.dumps({"JWKSURL": "https://127.0.0.1:1/keys"})
     for name in ("first", "second"):
-        acl(f"auth-method create -name={name} -type=jwt", f"-config={config}")
+        acl(f"auth-method create -name={name} -type=jwt -max-token-ttl=0", f"-config={config}")
         acl(f"binding-rule create -method={name} -bind-type=service -bind-name={name}")
     rules = json.loads(acl("binding-rule list -method=second -format=json"))
     assert [rule["BindName"] for rule in rules] == ["second"]

@@ -225,17 +225,6 @@ def test_generator_detects_an_outdated_page(release_binary, examples, tmp_path):
     assert result.returncode == 1 and "run `docs/generate/cli.py " in result.stderr
 
 
-@pytest.mark.parametrize("persisted", [False, True])
-def test_set_agent_token_warns_unless_persisted(server, persisted):
-    node = server(acl=True, config={"acl": {"enable_token_persistence": persisted}})
-    result = node.cli("acl", "set-agent-token", "dns", node.token)
-    assert result.returncode == 0 and result.stdout == b'ACL token "dns" set successfully\n'
-    if persisted:
-        assert result.stderr == b""
-    else:
-        assert b"acl.enable_token_persistence" in result.stderr
-
-
 def test_tls_errors_name_the_variable_to_set(server, binary, tmp_path):
     for args in (("ca", "create"), ("cert", "create", "-server"), ("cert", "create", "-cli")):
         assert run(binary, "tls", *args, cwd=tmp_path).returncode == 0

@@ -43,7 +43,7 @@ JSON_READERS = [
     "kv import @FILE",
     "routes policy write FILE",
     "routes render -merge=FILE kong",
-    "acl auth-method create -name=a -type=jwt -config=@FILE",
+    "acl auth-method create -name=a -type=jwt -max-token-ttl=0 -config=@FILE",
     TEMPLATES,
 ]
 

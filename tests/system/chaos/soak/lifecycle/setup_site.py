@@ -204,13 +204,10 @@ class SetupSite(LifecycleSite):
         self.machines[node].edit("secret.json", {setting: value})
 
     def set_dns_token(self, node):
-        """A token from `acl set-agent-token` takes precedence over the server's file."""
-        secret, persisted = self.dns_token["SecretID"], node.data_dir / "acl-tokens.json"
+        secret = self.dns_token["SecretID"]
         succeed([node], "GET", "/v1/acl/token/self", token=secret)
         self.machines[node].edit("secret.json", {"acl": {"tokens": {"dns": secret}}})
         succeed([node], "PUT", "/v1/agent/reload")
-        if persisted.exists() and json.loads(persisted.read_text()).get("dns"):
-            succeed([node], "PUT", "/v1/agent/token/dns", {"Token": secret})
 
     def replace_dns_token(self):
         """Client agents use their own tokens for DNS."""
