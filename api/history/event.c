@@ -22,8 +22,12 @@ static const struct {
     [EVENT_RESTORE] = {"restore", "note"},
 };
 
-static const char *const action_names[] =
-    {[EVENT_CREATED] = "created", [EVENT_CHANGED] = "changed", [EVENT_DELETED] = "deleted"};
+static const char *const action_names[] = {
+    [EVENT_CREATED] = "created",
+    [EVENT_CHANGED] = "changed",
+    [EVENT_DELETED] = "deleted",
+    [EVENT_EXPIRED] = "expired",
+};
 
 struct event event_at(enum event_type type, uint64_t index, int64_t ms)
 {

@@ -19,7 +19,7 @@ enum event_type {
     EVENT_RESTORE,
 };
 
-enum event_action { EVENT_CREATED, EVENT_CHANGED, EVENT_DELETED };
+enum event_action { EVENT_CREATED, EVENT_CHANGED, EVENT_DELETED, EVENT_EXPIRED };
 
 /* Texts that do not apply are empty. A new text also needs a row in slot_store() (event_list.c). */
 struct event {

@@ -284,7 +284,7 @@ struct event event_of_acl(struct api_req *r, const struct reg_acl_change *c)
         event_add_links(r, difference, "added", REG_ACL_ROLE, c->after.roles, c->before.roles);
         buf_add_str(difference, slice_eq(c->before.rules, c->after.rules) ? "" : "rules changed");
     }
-    e.action = event_action_of(c->existed, c->exists);
+    e.action = c->has_expired ? EVENT_EXPIRED : event_action_of(c->existed, c->exists);
     e.object = buf_slice(name);
     e.reason = buf_slice(difference);
     return e;

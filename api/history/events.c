@@ -96,11 +96,12 @@ static void add_event(struct event_scan *scan, struct event *e, const struct reg
 {
     const struct event_query *query = &scan->query;
     struct slice note = by->note;
-    if (scan->author_index != e->index) {
+    const bool has_author = by->accessor.len + by->address.len + by->server.len > 0;
+    if (has_author && scan->author_index != e->index) {
         scan->author_index = e->index;
         scan->author = author_name(scan->r, by);
     }
-    e->author = scan->author;
+    e->author = has_author ? scan->author : slice_of(NULL, 0); /* an expiry shares its index */
     if (slice_eq(e->author, by->address) ||
         slice_starts(e->author, SLICE_LIT(DEMAND_UNKNOWN_VIA))) {
         e->server = author_visible_server(scan->r, by);

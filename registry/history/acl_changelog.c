@@ -3,6 +3,7 @@
  */
 #include "registry/history/acl_changelog.h"
 
+#include "base/clock.h"
 #include "registry/acl/acl_rows.h"
 #include "registry/core/reader_state.h"
 #include "registry/history/changelog.h"
@@ -62,6 +63,41 @@ static bool read_object(struct tx *tx, struct slice key, uint64_t number, struct
     return exists;
 }
 
+/* Returns true if the deletion @change is the expiry of a token. */
+static bool is_expiry(struct tx *tx, const struct reg_acl_change *change)
+{
+    const struct mvcc_command command = mvcc_read_command(tx, change->index, NULL, NULL);
+    /* An entry without an author may have no time of its own. It then precedes the next time. */
+    const int64_t latest_ms =
+        command.author.len > 0 || command.ms > change->ms ? command.ms : clock_wall_ns() / 1000000;
+    return change->before.expires_ns != 0 && change->before.expires_ns / 1000000 <= latest_ms;
+}
+
+/* Returns true if the deletion @change collects a binding rule of an auth method that an earlier
+ * command has deleted. */
+static bool is_collection(struct tx *tx, const struct reg_acl_change *change)
+{
+    struct key key;
+    struct reg_acl method;
+    acl_id_key(&key, REG_ACL_METHOD, change->before.method);
+    return change->before.kind == REG_ACL_BINDING &&
+           (!read_object(tx, key_slice(&key), change->index - 1, &method) ||
+            method.create_index > change->before.create_index);
+}
+
+/* Expiry and garbage collection run at the end of any log entry, and use the index of its last
+ * command. The author of that command has not caused them. */
+static void set_cause(struct reg_reader *rd, struct reg_acl_change *change)
+{
+    change->has_expired = !change->exists && is_expiry(rd->tx, change);
+    if (change->has_expired) {
+        change->ms = MAX(change->ms, change->before.expires_ns / 1000000);
+    }
+    const bool is_automatic =
+        change->has_expired || (!change->exists && is_collection(rd->tx, change));
+    change->by = is_automatic ? (struct reg_author){0} : reg_author_of(rd, change->index);
+}
+
 bool reg_acl_changelog_next(struct reg_acl_changelog *log,
                             uint64_t after,
                             struct reg_acl_change *out)
@@ -73,7 +109,7 @@ bool reg_acl_changelog_next(struct reg_acl_changelog *log,
         out->exists = read_object(log->rd->tx, version->key, out->index, &out->after);
         if (out->existed || out->exists) {
             out->ms = reg_time_of(log->rd, out->index);
-            out->by = reg_author_of(log->rd, out->index);
+            set_cause(log->rd, out);
             return true;
         }
     }

@@ -13,6 +13,7 @@ struct reg_acl_change {
     int64_t ms; /* Unix time, or 0 if unknown */
     struct reg_author by;
     bool existed, exists; /* before and after the change; at least one is true */
+    bool has_expired;     /* the token was deleted because its lifetime ended */
     struct reg_acl before, after;
 };
 
