@@ -872,7 +872,7 @@ const struct api_endpoint api_endpoints[] = {
     {.pattern = "/v1/snapshot",
      .on_client = ON_CLIENT_FORWARDED,
      .authorize = AUTHORIZE_MANAGE,
-     .write_params = "report skip-save trust-health *",
+     .write_params = "report restore-revoked skip-save trust-health *",
      .flags = API_DC | API_SPOOL | API_NO_SPACES,
      .get = snapshot_get,
      .put = snapshot_put},
@@ -885,7 +885,7 @@ const struct api_endpoint api_endpoints[] = {
     {.pattern = "/v1/snapshot/dry-run",
      .on_client = ON_CLIENT_FORWARDED,
      .authorize = AUTHORIZE_MANAGE,
-     .write_params = "kv-only skip-unknown trust-health health-grace= undo=",
+     .write_params = "kv-only restore-revoked skip-unknown trust-health health-grace= undo=",
      .flags = API_DC | API_SPOOL | API_NO_SPACES,
      .put = snapshot_put_dry_run},
 

@@ -19,6 +19,7 @@
 #include "registry/acl/acl_book.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_replica.h"
+#include "registry/acl/acl_revocation.h"
 
 /* Names in the file, as in Consul's. */
 static const char *const names[ACL_OWN_TOKENS] = {
@@ -352,8 +353,15 @@ static int acl_setup_ensure_token(struct reg_reader *rd,
     acl_secret_hash(slice_of(salt, REG_ACL_SALT), slice_str(secret), hash);
     reg_read_begin(rd);
     bool found = acl_find_by_secret(rd, slice_str(secret), &other);
+    const bool is_revoked =
+        !found && verb == REG_ACL_BOOTSTRAP && acl_secret_is_revoked(rd, slice_str(secret));
     reg_read_end(rd);
-    if (found) {
+    if (is_revoked) {
+        log_info("acl",
+                 "Ignoring acl.tokens.initial_management, because its token was deleted. To create "
+                 "a management token, configure a new secret");
+    }
+    if (found || is_revoked) {
         return 0;
     }
     a->kind = REG_ACL_TOKEN;
@@ -362,9 +370,7 @@ static int acl_setup_ensure_token(struct reg_reader *rd,
     struct reg_acl_op op = {.verb = (uint8_t)verb, .object = *a};
     int rc = acl_setup_propose(proposer, &op, e);
     if (rc == E_DENIED) { /* the cluster was bootstrapped before */
-        log_warn("acl",
-                 "Recreating the configured management token, which is missing. If it was deleted "
-                 "on purpose, remove acl.tokens.initial_management");
+        log_warn("acl", "Creating the configured management token, which is missing");
         op.verb = REG_ACL_CREATE;
         rc = acl_setup_propose(proposer, &op, e);
     }

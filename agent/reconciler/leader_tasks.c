@@ -74,7 +74,7 @@ int task_autopilot(struct task_context *c, struct errmsg *e)
 }
 
 /* As in Consul, the configured management token is created after an election and after a restore.
- * If every run created it, a leaked token could not be deleted. */
+ * A deleted token is not created again, from FEATURE_REVOKED_TOKENS on. */
 static int initialize_acls(struct task_context *c, struct acl_agreed mode, struct errmsg *e)
 {
     reg_read_begin(c->reader);

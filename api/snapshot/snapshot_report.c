@@ -8,6 +8,7 @@
 #include "base/text/json_emit.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_replica.h"
+#include "registry/acl/acl_revocation.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/service_names.h"
 #include "registry/kv/reserved_keys.h"
@@ -57,8 +58,11 @@ void report_add_acl(struct restore_report *report, struct slice row)
         return;
     }
     reg_read_begin(report->reader);
-    if (reg_acl_find(report->reader, REG_ACL_TOKEN, saved.id, &current) &&
-        is_same_token(&saved, &current)) {
+    if (!report->restores_revoked && acl_token_is_revoked(report->reader, &saved)) {
+        add_token(&report->revoked, &saved);
+        report->keeps_management = report->keeps_management || acl_is_management(&saved);
+    } else if (reg_acl_find(report->reader, REG_ACL_TOKEN, saved.id, &current) &&
+               is_same_token(&saved, &current)) {
         const uint64_t hash = hash64(HASH64_INIT, current.id);
         buf_add(&report->kept, &hash, sizeof hash);
     } else {
@@ -236,7 +240,8 @@ static void list_removed(struct restore_report *report)
     reg_acls(report->reader, &it, REG_ACL_TOKEN);
     while (reg_acls_next(&it, &token)) {
         const uint64_t hash = hash64(HASH64_INIT, token.id);
-        if (report->keeps_global && !token.local) {
+        if ((report->keeps_global && !token.local) ||
+            (report->keeps_management && acl_is_management(&token))) {
             continue;
         }
         if (kept == 0 || bsearch(&hash, report->kept.p, kept, sizeof hash, u64_order) == NULL) {
@@ -259,7 +264,7 @@ int report_end(struct restore_report *report, bool find_removed)
     reg_reader_close(report->reader);
     report->reader = NULL;
     const bool complete = buf_ok(&report->kept) && buf_ok(&report->restored.listed) &&
-                          buf_ok(&report->removed.listed) &&
+                          buf_ok(&report->removed.listed) && buf_ok(&report->revoked.listed) &&
                           buf_ok(&report->changed_splits.listed) &&
                           buf_ok(&report->kept_splits.listed) &&
                           buf_ok(&report->changed_previews.listed) && !report->saved_keys.failed;
@@ -306,6 +311,7 @@ void report_render(const struct restore_report *report, struct json *j)
 {
     render_tokens(j, "TokensRestored", &report->restored);
     render_tokens(j, "TokensRemoved", &report->removed);
+    render_tokens(j, "TokensLeftRevoked", &report->revoked);
     json_put_u64(j, "InstancesLeftDeregistered", report->deregistered);
     render_splits(j, "SplitsChanged", &report->changed_splits);
     render_splits(j, "SplitsKept", &report->kept_splits);
@@ -317,6 +323,7 @@ void report_fini(struct restore_report *report)
     buf_fini(&report->kept);
     buf_fini(&report->restored.listed);
     buf_fini(&report->removed.listed);
+    buf_fini(&report->revoked.listed);
     buf_fini(&report->changed_splits.listed);
     buf_fini(&report->kept_splits.listed);
     buf_fini(&report->changed_previews.listed);

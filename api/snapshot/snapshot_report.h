@@ -36,13 +36,16 @@ struct report_previews {
 /* Zeroed at first. */
 struct restore_report {
     struct reg_reader *reader;
-    bool keeps_global; /* the restore leaves the global tokens unchanged */
-    bool has_replica;  /* the archive has ACLs that were replicated from a primary */
-    struct buf kept;   /* u64 hash of the accessor ID of each token that both states have */
+    bool restores_revoked; /* the restore has REG_RESTORE_REVOKED; set it before report_begin() */
+    bool keeps_management; /* the restore leaves the current management tokens unchanged */
+    bool keeps_global;     /* the restore leaves the global tokens unchanged */
+    bool has_replica;      /* the archive has ACLs that were replicated from a primary */
+    struct buf kept;       /* u64 hash of the accessor ID of each token that both states have */
     struct report_tokens restored;
     struct report_tokens removed;
-    uint64_t deregistered;      /* instances that stay deregistered */
-    struct hash_map saved_keys; /* the hashes of the archive's keys of splits and previews */
+    struct report_tokens revoked; /* they stay deleted */
+    uint64_t deregistered;        /* instances that stay deregistered */
+    struct hash_map saved_keys;   /* the hashes of the archive's keys of splits and previews */
     struct report_splits changed_splits;
     struct report_splits kept_splits; /* the saved ones would stop their services */
     struct report_previews changed_previews;

@@ -78,8 +78,8 @@ struct restoring {
     struct consul_import_options consul_options;
     struct acl_salts salts;       /* consul_options points to the current one */
     struct consul_import *consul; /* exists from the first reading on */
-    /* For each row that is not restored as saved: its u64 position among the archive's rows, and the
-     * value that replaces it, by buf_put_bytes(). An empty value omits the row. */
+    /* For each row that is not restored as saved: its u64 position among the archive's rows, and
+     * the value that replaces it, by buf_put_bytes(). An empty value omits the row. */
     struct buf replaced;
     struct rd next_replaced;
     uint64_t position; /* of the current row in the archive, from 1 */
@@ -174,7 +174,7 @@ static int restoring_propose(struct restoring *w,
         rc = propose_once(w, &cmd, &result);
     }
     while (rc == 0 && result.status == E_BUSY && clock_mono_ms() < until_ms) {
-        pause_ms(PAUSE_MS * 10); /* REG_RESTORE_KV_ONLY */
+        pause_ms(PAUSE_MS * 10); /* a large deletion is in progress */
         rc = propose_once(w, &cmd, &result);
     }
     buf_fini(&cmd);
@@ -252,7 +252,8 @@ static int on_header(void *arg, const struct state_header *h, struct slice body)
     buf_reset(&w->header_body);
     buf_add_slice(&w->header_body, body);
     const unsigned options = (w->options == 0 && w->recovery ? REG_RESTORE_RECOVERY : w->options) |
-                             (w->is_secondary ? REG_RESTORE_SECONDARY : 0U);
+                             (w->is_secondary ? REG_RESTORE_SECONDARY : 0U) |
+                             (w->report.restores_revoked ? REG_RESTORE_REVOKED : 0U);
     if (options != 0) {
         buf_put_u8(&w->header_body, (uint8_t)options);
     }
@@ -587,6 +588,10 @@ static int apply_archive(struct restoring *w)
     await_routes(w);
     metrics_gauge_set(w->gauge, 1);
     consul_report_log(consul_import_report(w->consul));
+    if (w->report.revoked.count > 0) {
+        log_info("agent", "The restore omitted revoked tokens: tokens=%" PRIu64,
+                 w->report.revoked.count);
+    }
     if (w->report.kept_splits.count > 0) {
         log_warn("agent",
                  "The restore omitted traffic splits that would have stopped their services: "
@@ -718,6 +723,8 @@ static void start_restore(struct api_req *r, uint8_t options, bool is_dry_run)
     w->options = options;
     w->is_secondary = r->server->primary_datacenter != NULL && !is_kv_only(w) &&
                       reg_feature_version(r->server->store) >= FEATURE_SECONDARY_RESTORE;
+    w->report.restores_revoked = !is_kv_only(w) && api_flag(r, "restore-revoked") &&
+                                 reg_feature_version(r->server->store) >= FEATURE_REVOKED_TOKENS;
     w->by = api_author(r);
     if (w->by.note.len == 0 && (options & REG_RESTORE_KV_ONLY) != 0) {
         w->by.note = SLICE_LIT("KV store only");

@@ -184,6 +184,7 @@ struct restore_values {
     bool dry_run;
     bool quiet;
     bool kv_only;
+    bool restore_revoked;
     bool skip_save;
     bool skip_unknown;
     bool trust_health;
@@ -202,6 +203,8 @@ static const struct flag restore_flags[] = {
     {"kv-only", FLAG_BOOL, offsetof(struct restore_values, kv_only), NULL,
      "Restore only the KV store. Services, sessions, ACLs and prepared queries are unchanged."},
     {"quiet", FLAG_BOOL, offsetof(struct restore_values, quiet), NULL, CLI_QUIET_HELP},
+    {"restore-revoked", FLAG_BOOL, offsetof(struct restore_values, restore_revoked), NULL,
+     "Also restore the tokens that this cluster has deleted. By default, they stay deleted."},
     {"skip-save", FLAG_BOOL, offsetof(struct restore_values, skip_save), NULL,
      "Do not save the current state first. The restore cannot be undone."},
     {"skip-unknown", FLAG_BOOL, offsetof(struct restore_values, skip_unknown), NULL,
@@ -332,6 +335,7 @@ static struct cli_request *restore_send(struct upload *u, bool is_dry_run)
     cli_param(q, "health-grace", v->health_grace);
     cli_param_if(q, is_dry_run && v->kv_only, "kv-only");
     cli_param_if(q, !is_dry_run && v->skip_save, "skip-save");
+    cli_param_if(q, v->restore_revoked, "restore-revoked");
     cli_param_if(q, v->skip_unknown, "skip-unknown");
     cli_param_if(q, v->trust_health, "trust-health");
     cli_param_if(q, !is_dry_run, "report");
@@ -421,6 +425,15 @@ static void add_tokens(struct buf *out, const char *heading, const json_t *token
     }
 }
 
+static void add_revoked_tokens(struct buf *out, const json_t *report)
+{
+    const json_t *tokens = json_object_get(report, "TokensLeftRevoked");
+    add_tokens(out, "Revoked tokens that stay deleted", tokens);
+    if (object_int(tokens, "Count") > 0) {
+        buf_add_str(out, "To restore them too, use -restore-revoked.\n");
+    }
+}
+
 static void print_undo_hint(const struct restore_values *v, const json_t *undo)
 {
     if (!json_is_object(undo)) {
@@ -447,6 +460,7 @@ static int print_report(struct cli_call *call, const json_t *report)
     buf_add_str(&call->out, "Restored snapshot\n");
     add_tokens(&call->out, "Tokens restored", json_object_get(report, "TokensRestored"));
     add_tokens(&call->out, "Tokens removed", json_object_get(report, "TokensRemoved"));
+    add_revoked_tokens(&call->out, report);
     add_release_changes(&call->out, report, false);
     cli_consul_report_add(&call->out, json_object_get(report, "Consul"));
     const int status = cli_flush(call);
@@ -472,6 +486,7 @@ static int print_dry_run(struct cli_call *call, const json_t *report)
     add_release_changes(&call->out, report, true);
     buf_add_str(&call->out,
                 call->out.len == 0 ? "No token, traffic split or preview would change.\n" : "");
+    add_revoked_tokens(&call->out, report);
     cli_consul_report_add(&call->out, json_object_get(report, "Consul"));
     buf_add_str(&call->out, "Dry run: nothing was restored\n");
     return cli_flush(call);
@@ -542,8 +557,9 @@ static int restore_run(struct cli_call *call)
     if (v->undo != NULL && call->n_args > 0) {
         return cli_usage_error(call, "Give either FILE or -undo, not both");
     }
-    if (v->kv_only && v->trust_health) {
-        return cli_usage_error(call, "-trust-health has no effect with -kv-only");
+    if (v->kv_only && (v->trust_health || v->restore_revoked)) {
+        return cli_usage_error(call, "%s has no effect with -kv-only",
+                               v->trust_health ? "-trust-health" : "-restore-revoked");
     }
     if (v->undo == NULL && call->n_args != 1) {
         return call->n_args == 0 ? cli_usage_error(call, SNAPSHOT_FILE_MISSING)
@@ -575,7 +591,8 @@ const struct cli_command cli_snapshot_restore = {
     .synopsis = "Restore a snapshot from a file",
     .help =
         "Restores the archive FILE, or standard input for -. It replaces the KV store, ACLs and "
-        "prepared queries. Registered instances, sessions and held locks are unchanged. Instances "
+        "prepared queries. Tokens that this cluster has deleted stay deleted. "
+        "Registered instances, sessions and held locks are unchanged. Instances "
         "that only the archive has are critical until they have a fresh check result. In a "
         "cluster without instances, those that nothing probes or renews keep their saved status. "
         "The server "

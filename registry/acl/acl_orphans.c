@@ -6,6 +6,7 @@
 #include "registry/acl/acl_orphans.h"
 
 #include "registry/acl/acl_local_deletion.h"
+#include "registry/acl/acl_revocation.h"
 #include "registry/gc/budget.h"
 #include "registry/gc/orphans.h"
 
@@ -80,6 +81,9 @@ static bool acl_record_is_orphan(struct tx *tx, struct slice record, struct slic
 
 static void acl_remove_orphan(struct reg *r, enum orphan_kind kind, struct slice id)
 {
+    if (kind == ORPHAN_TOKENS) {
+        acl_revocation_add(r, id);
+    }
     acl_take(r, kind == ORPHAN_TOKENS ? REG_ACL_TOKEN : REG_ACL_BINDING, id);
 }
 

@@ -2,6 +2,7 @@
  * whether rules can be parsed and names are well-formed was looked at before (api/acl_*.c). */
 #include "registry/acl/acl_local_deletion.h"
 #include "registry/acl/acl_orphans.h"
+#include "registry/acl/acl_revocation.h"
 #include "registry/acl/acl_rows.h"
 #include "registry/acl/acl_salts.h"
 #include "registry/core/index.h"
@@ -80,6 +81,9 @@ void acl_put(struct reg *r, const struct reg_acl *a)
 static void put(struct reg *r, const struct reg_acl *a)
 {
     acl_put(r, a);
+    if (a->kind == REG_ACL_TOKEN) {
+        acl_revocation_end(r, a->secret);
+    }
     announce(r, a);
 }
 
@@ -112,6 +116,15 @@ static bool drop(struct reg *r, enum reg_acl_kind kind, struct slice id)
     }
     take_out(r, v, true);
     return true;
+}
+
+/* Deletes an object like drop(), and records the revocation of a token. */
+static bool revoke_object(struct reg *r, enum reg_acl_kind kind, struct slice id)
+{
+    if (kind == REG_ACL_TOKEN) {
+        acl_revocation_add(r, id);
+    }
+    return drop(r, kind, id);
 }
 
 void acl_take(struct reg *r, enum reg_acl_kind kind, struct slice id)
@@ -189,6 +202,9 @@ static void take_orphans(struct reg *r, const struct reg_acl *a)
     if (!tx_lags(r->tx) || (a->kind != REG_ACL_TOKEN && a->kind != REG_ACL_BINDING)) {
         return;
     }
+    if (a->kind == REG_ACL_TOKEN) {
+        acl_revocation_add(r, a->id);
+    }
     acl_take(r, (enum reg_acl_kind)a->kind, a->id);
     if (a->kind == REG_ACL_TOKEN && a->secret.len == REG_ACL_HASH &&
         tx_get(r->tx, T_ACL_KEYS, acl_secret_key(room, a->secret.p), &id)) {
@@ -245,7 +261,10 @@ static void update(struct reg *r, const struct reg_acl_op *c, struct reg_result 
 }
 
 /* Deletes the tokens or the binding rules of the auth method @name. */
-static void drop_of_method(struct reg *r, enum reg_acl_kind kind, struct slice name, bool only_local)
+static void drop_of_method(struct reg *r,
+                           enum reg_acl_kind kind,
+                           struct slice name,
+                           bool only_local)
 {
     struct buf ids = BUF_INIT;
     struct key from;
@@ -265,13 +284,16 @@ static void drop_of_method(struct reg *r, enum reg_acl_kind kind, struct slice n
     stored_must(buf_ok(&ids) ? 0 : E_NOMEM, "list of tokens");
     struct rd it = rd_of(buf_slice(&ids));
     while (rd_left(&it) > 0) {
-        (void)drop(r, kind, rd_bytes(&it)); /* it was there */
+        (void)revoke_object(r, kind, rd_bytes(&it)); /* it was there */
     }
     buf_fini(&ids);
 }
 
 /* All of them are looked at: where there are many that is left for later. */
-static void drop_or_leave(struct reg *r, enum reg_acl_kind kind, struct slice method, bool only_local)
+static void drop_or_leave(struct reg *r,
+                          enum reg_acl_kind kind,
+                          struct slice method,
+                          bool only_local)
 {
     struct key k;
     acl_id_key(&k, kind, none);
@@ -298,7 +320,7 @@ static void destroy(struct reg *r, const struct reg_acl *a, struct reg_result *o
         }
         acl_tombstone_put(r, a);
     }
-    out->ok = drop(r, (enum reg_acl_kind)a->kind, a->id);
+    out->ok = revoke_object(r, (enum reg_acl_kind)a->kind, a->id);
     if (out->ok && a->kind == REG_ACL_METHOD) {
         drop_or_leave(r, REG_ACL_TOKEN, a->id, is_local);
         drop_or_leave(r, REG_ACL_BINDING, a->id, false);

@@ -66,6 +66,7 @@ static void begin(struct reg *r, const struct reg_restore *command, struct reg_r
         (r->feature_version < FEATURE_RESTORE_RECOVERY && (options & REG_RESTORE_RECOVERY) != 0) ||
         (r->feature_version < FEATURE_SECONDARY_RESTORE &&
          (options & REG_RESTORE_SECONDARY) != 0) ||
+        (r->feature_version < FEATURE_REVOKED_TOKENS && (options & REG_RESTORE_REVOKED) != 0) ||
         (r->feature_version < FEATURE_HISTORY && reg_snapshot_past(&h) != 0)) {
         result_fail(out, E_UNSUPPORTED, "the snapshot has an unsupported format version");
         return;
@@ -402,6 +403,9 @@ void restore_switch(struct reg *r,
         if (r->feature_version >= FEATURE_SECONDARY_RESTORE &&
             (options & REG_RESTORE_SECONDARY) != 0) {
             merge_replicated_acls(&m);
+        }
+        if (r->feature_version >= FEATURE_REVOKED_TOKENS) {
+            merge_revocations(&m);
         }
         merge_catalog(&m);
         merge_locks(&m);

@@ -1,11 +1,15 @@
-/* A restore in a secondary datacenter. Policies, roles and global tokens belong to the primary, so
- * their live copies stay. Local tokens, auth methods and binding rules come from the archive, and
- * the archive's salts are kept for those tokens. */
+/* The ACL objects that a restore does not replace. Revoked tokens stay deleted.
+ *
+ * In a secondary datacenter, policies, roles and global tokens belong to the primary, so their live
+ * copies stay. Local tokens, auth methods and binding rules come from the archive, and the
+ * archive's salts are kept for those tokens. */
 #include "registry/acl/acl_replica.h"
+#include "registry/acl/acl_revocation.h"
 #include "registry/acl/acl_rows.h"
 #include "registry/acl/acl_salts.h"
 #include "registry/core/index.h"
 #include "registry/snapshot/restore_merge.h"
+#include "registry/snapshot/restore_options.h"
 
 /* Removes the restored object with @key if the primary owns it. */
 static void merge_remove_global(const struct merge *m, struct slice key, struct buf *copy)
@@ -68,4 +72,51 @@ void merge_replicated_acls(const struct merge *m)
     index_bump(m->r, REG_W_ACL_POLICIES, none);
     index_bump(m->r, REG_W_ACL_ROLES, none);
     index_bump(m->r, REG_W_ACL_TOKENS, none);
+}
+
+static void merge_keep_management_tokens(const struct merge *m)
+{
+    struct key tokens;
+    struct merge_diff diff;
+    acl_id_key(&tokens, REG_ACL_TOKEN, slice_of(NULL, 0));
+    merge_diff_init(&diff, m, T_ACL, key_slice(&tokens));
+    for (struct rd rows = rd_of(buf_slice(&diff.live)); rd_left(&rows) > 0;) {
+        struct reg_acl live;
+        (void)rd_bytes(&rows); /* the key follows from the record */
+        stored_must(reg_acl_decode(rd_bytes(&rows), &live), "ACL object");
+        if (acl_is_management(&live)) {
+            acl_replace(m->r, &live);
+        }
+    }
+    merge_diff_fini(&diff);
+}
+
+void merge_revocations(const struct merge *m)
+{
+    struct buf accessors = BUF_INIT;
+    bool has_management = false;
+    acl_revocation_list_stored(m->r, &accessors);
+    for (struct rd list = rd_of(buf_slice(&accessors)); rd_left(&list) > 0;) {
+        const struct slice accessor = rd_bytes(&list);
+        struct reg_acl token;
+        char hash[REG_ACL_HASH];
+        if (!acl_get(m->r->tx, REG_ACL_TOKEN, accessor, &token) ||
+            token.secret.len != sizeof hash) {
+            continue;
+        }
+        if ((m->options & REG_RESTORE_REVOKED) != 0) {
+            memcpy(hash, token.secret.p, sizeof hash);
+            acl_revocation_end(m->r, slice_of(hash, sizeof hash));
+        } else {
+            has_management = has_management || acl_is_management(&token);
+            acl_take(m->r, REG_ACL_TOKEN, accessor);
+        }
+    }
+    if (has_management) {
+        merge_keep_management_tokens(m);
+    }
+    if (accessors.len > 0) {
+        index_bump(m->r, REG_W_ACL_TOKENS, slice_of(NULL, 0));
+    }
+    buf_fini(&accessors);
 }

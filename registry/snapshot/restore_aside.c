@@ -20,6 +20,7 @@
 #include "registry/catalog/owner.h"
 #include "registry/catalog/restore_pending.h"
 #include "registry/catalog/write/rows.h"
+#include "registry/gc/orphans.h"
 #include "registry/history/history_writer.h"
 #include "registry/operator/migration.h"
 #include "registry/routes/routes_state.h"
@@ -202,7 +203,8 @@ static bool aside_put_row(struct reg *r,
         reg_snapshot_check_row(h->tables[pos - 1], k, v) != 0) {
         return false;
     }
-    if (t == T_CHECKS && aside_put_pending(r, h, options & (uint8_t)~REG_RESTORE_SECONDARY, v)) {
+    const uint8_t acl_options = REG_RESTORE_SECONDARY | REG_RESTORE_REVOKED;
+    if (t == T_CHECKS && aside_put_pending(r, h, options & (uint8_t)~acl_options, v)) {
         return true;
     }
     if (!table_is_past(t)) {
@@ -304,7 +306,11 @@ bool aside_end(struct reg *r, const struct reg_restore *c, struct reg_result *ou
         aside_forget(r);
         return true;
     }
-    if ((a.options & (REG_RESTORE_KV_ONLY | REG_RESTORE_TAKE_OVER)) != 0 && tx_lags(r->tx)) {
+    /* The tokens of a deleted auth method are recorded as revoked when they are collected. */
+    const bool is_revoking =
+        r->feature_version >= FEATURE_REVOKED_TOKENS && orphans_are_pending(r->tx, ORPHAN_TOKENS);
+    if (is_revoking ||
+        ((a.options & (REG_RESTORE_KV_ONLY | REG_RESTORE_TAKE_OVER)) != 0 && tx_lags(r->tx))) {
         result_fail(out, E_BUSY, "a large deletion is still in progress");
         return true;
     }

@@ -42,6 +42,9 @@ void merge_keep_rows(const struct merge *m, enum table t, struct slice prefix);
 
 /* restore_acl.c: keeps the live policies, roles and global tokens if they were replicated. */
 void merge_replicated_acls(const struct merge *m);
+/* restore_acl.c: deletes the revoked tokens again. If that includes a management token, it keeps
+ * the live management tokens, so that the operator is not locked out. */
+void merge_revocations(const struct merge *m);
 /* restore_catalog.c: keeps the live nodes, instances and checks, and makes the checks of all other
  * instances pending. It fills @m->servers. */
 void merge_catalog(struct merge *m);

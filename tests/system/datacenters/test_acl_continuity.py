@@ -127,11 +127,15 @@ def test_the_configured_management_token_only_sets_up_a_new_secondary(server):
     node = server(**secondary("dc2", primary, acl={"tokens": tokens}))
     local = node.put("/v1/acl/token", {"Local": True})["SecretID"]
     revoked = node.put("/v1/acl/token", {})
+    revoked_local = node.put("/v1/acl/token", {"Local": True})
     snapshot = node.request("GET", "/v1/snapshot").body
+    node.delete(f"/v1/acl/token/{revoked_local['AccessorID']}")
     node.delete(f"/v1/acl/token/{revoked['AccessorID']}")
     assert node.request("PUT", "/v1/snapshot", snapshot, token=setup).status == 403
     report = node.put("/v1/snapshot?report", snapshot)
     assert report["TokensRestored"]["Count"] == report["TokensRemoved"]["Count"] == 0
+    assert report["TokensLeftRevoked"]["Count"] == 1
+    assert not is_known(node, revoked_local["SecretID"])
 
     for each in (primary, node):
         each.stop()

@@ -338,10 +338,11 @@ def test_undo_and_token_report(server, reused):
     result = node.cli("snapshot", "restore", "-", stdin=archive)
     assert result.stdout.decode().splitlines() == [
         "Restored snapshot",
-        "Tokens restored (1):",
-        f"  {deleted['AccessorID']}  leaked",
         "Tokens removed (1):",
         f"  {created['AccessorID']}  dns",
+        "Revoked tokens that stay deleted (1):",
+        f"  {deleted['AccessorID']}  leaked",
+        "To restore them too, use -restore-revoked.",
     ]
     for token in (deleted, created):
         assert token["SecretID"] not in (result.stdout + result.stderr).decode() + node.log()
