@@ -4,7 +4,6 @@
 secondary datacenter, so those of dc2 get edited copies of the generated files.
 """
 
-import json
 import shutil
 import threading
 from pathlib import Path
