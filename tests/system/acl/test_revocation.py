@@ -7,7 +7,7 @@ import pytest
 from tests.support.clock_shim import Clocks
 from tests.support.harness import MANAGEMENT_TOKEN, until
 from tests.system.acl import jwt_login
-from tests.system.migration.consul_snapshots import snapshot_of
+from tests.system.migration.consul_snapshots import CONSUL_TOKEN, snapshot_of
 
 MANAGEMENT = [{"Name": "global-management"}]
 SNAPSHOT = snapshot_of("acl").read_bytes()
@@ -132,6 +132,7 @@ def test_revoked_initial_token_is_not_created_again(server, event):
 def test_consul_snapshot_does_not_restore_a_revoked_token(server):
     node = server(acl=True)
     restore(node, SNAPSHOT)
+    node.token = CONSUL_TOKEN
     token = next(t for t in node.get("/v1/acl/tokens") if t["Description"] == "gateway")
     revoke(node, token)
     assert restore(node, SNAPSHOT)["TokensLeftRevoked"]["Count"] == 1

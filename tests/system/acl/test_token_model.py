@@ -239,7 +239,7 @@ class Federation:
     def restore(self, node):
         """Return the global objects and their rules at the time of the snapshot."""
         snapshot, *state = self.snapshots[node]
-        node.put("/v1/snapshot", snapshot)
+        node.put("/v1/snapshot?restore-revoked", snapshot)
         self.local[node], *saved = copy.deepcopy(state)
         return saved
 

@@ -219,7 +219,7 @@ def test_flags_set_and_replace_single_fields(node, api, pki):
     command = ("acl", "auth-method")
     flags = ["-name=flags", "-type=kubernetes", '-config={"host":"localhost"}']
     flags += [f"-kubernetes-ca-cert=@{pki.ca}", f"-kubernetes-service-account-jwt={REVIEWER}"]
-    node.output(*command, "create", *flags)
+    node.output(*command, "create", "-max-token-ttl=0", *flags)
     node.output(*command, "update", "-name=flags", f"-kubernetes-host={api.url}")
     assert node.get("/v1/acl/auth-method/flags")["Config"] == api.config
     assert node.request("GET", "/v1/acl/auth-method/flags", token=None).status == 403

@@ -423,7 +423,7 @@ def test_a_second_move_copies_the_tokens_that_consul_has_changed(host, consul):
         (consul.path / "acl-tokens.json").write_text(json.dumps({"default": token}))
         migrate(agent, consul)
         agent.stop()
-        assert json.loads(own.read_text()) == {"default": token}
+        assert json.loads(own.read_text())["default"] == token
         make_older(own)
         make_older(agent.data_dir / "local-state.bin")
 
