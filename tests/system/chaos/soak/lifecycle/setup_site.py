@@ -4,6 +4,7 @@
 secondary datacenter, so those of dc2 get edited copies of the generated files.
 """
 
+import json
 import shutil
 import threading
 from pathlib import Path
@@ -203,10 +204,13 @@ class SetupSite(LifecycleSite):
         self.machines[node].edit("secret.json", {setting: value})
 
     def set_dns_token(self, node):
-        secret = self.dns_token["SecretID"]
+        """A token from `acl set-agent-token` takes precedence while the file is unchanged."""
+        secret, persisted = self.dns_token["SecretID"], node.data_dir / "acl-tokens.json"
         succeed([node], "GET", "/v1/acl/token/self", token=secret)
         self.machines[node].edit("secret.json", {"acl": {"tokens": {"dns": secret}}})
         succeed([node], "PUT", "/v1/agent/reload")
+        if persisted.exists() and json.loads(persisted.read_text()).get("dns"):
+            succeed([node], "PUT", "/v1/agent/token/dns", {"Token": secret})
 
     def replace_dns_token(self):
         """Client agents use their own tokens for DNS."""
