@@ -63,6 +63,7 @@ def test_random_configurations_have_consuls_values(
         "server": True,
         "bind_addr": "127.0.0.1",
         "disable_update_check": True,
+        "acl": {"enable_token_persistence": False},  # Consul's default
         "ports": {"https": 8501},
         "tls": {"defaults": pki.stanza(pki.server)},
     }
