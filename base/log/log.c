@@ -281,11 +281,11 @@ static void offer(const char *line, size_t len)
     pthread_mutex_unlock(&out_lock);
 }
 
-static void write_line(enum log_level level, const char *area, struct slice text)
+static void write_line(enum log_level level, int lowest, const char *area, struct slice text)
 {
     char line[LOG_LINE_MAX];
     log_tap_fn tap = atomic_load(&tap_fn);
-    if ((int)level >= atomic_load(&out_lowest)) {
+    if ((int)level >= lowest) {
         size_t len = log_format(line, level, area, text, out_json);
         offer(line, len);
         for (unsigned i = 0; i < n_copies; i++) {
@@ -306,7 +306,7 @@ __attribute__((format(printf, 3, 0))) static void write_va(enum log_level level,
     int n = vsnprintf(text, sizeof text, fmt, ap);
     if (n >= 0) {
         size_t len = (size_t)n < sizeof text ? (size_t)n : sizeof text - 1;
-        write_line(level, area, slice_of(text, len));
+        write_line(level, atomic_load(&out_lowest), area, slice_of(text, len));
     }
 }
 
@@ -316,6 +316,11 @@ void log_write(enum log_level level, const char *area, const char *fmt, ...)
     va_start(ap, fmt);
     write_va(level, area, fmt, ap);
     va_end(ap);
+}
+
+void log_unfiltered(const char *area, struct slice text)
+{
+    write_line(LOG_LEVEL_INFO, LOG_LEVEL_TRACE, area, text);
 }
 
 /* Nothing else tells why the process ended: a reader that is behind gets time to catch up. */

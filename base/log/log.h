@@ -34,6 +34,9 @@ int log_level_parse(struct slice s, enum log_level *out);
 void log_write(enum log_level level, const char *area, const char *fmt, ...)
     __attribute__((format(printf, 3, 4)));
 
+/* Writes @text at the level "info" to the output and its copies, whatever their level is. */
+void log_unfiltered(const char *area, struct slice text);
+
 enum { LOG_LINE_MAX = 4096 };
 
 /* Another taker of lines, from @lowest up, whatever log_set_level() says; NULL ends it. @tap runs

@@ -118,7 +118,7 @@ static void write_log(struct audit *a)
         } else if (s.p[i] != '\n') {
             buf_add_char(&line, s.p[i]);
         } else if (line.len > 0) {
-            log_info("audit", "%.*s", (int)line.len, line.p);
+            log_unfiltered("audit", buf_slice(&line));
             buf_reset(&line);
         }
     }

@@ -184,6 +184,20 @@ def test_audit_log_is_complete_and_has_no_secret(server, tmp_path):
     assert node.token in [token.get("SecretID") for token in cli_json(node, "acl", "token", "list")]
 
 
+def test_audit_log_without_a_path_ignores_the_log_level(server, tmp_path):
+    copy = tmp_path / "copy.log"
+    node = server(config={"audit": {"enabled": True}, "log_level": "warn", "log_file": str(copy)})
+    node.put("/v1/kv/before-reload", "1")
+    node.config["log_level"] = "error"
+    node.write_config()
+    node.put("/v1/agent/reload")
+    node.put("/v1/kv/after-reload", "1")
+    node.stop()
+    for text in (node.log(), "".join(path.read_text() for path in tmp_path.glob("copy*.log"))):
+        assert "/v1/kv/before-reload" in text and "/v1/kv/after-reload" in text
+        assert all("audit:" in line for line in text.splitlines() if "[INFO]" in line)
+
+
 def test_audit_log_escapes_control_characters(server):
     node = start_bootstrapped(server)
     key = "a\x7f\u009b2J\u202e"
