@@ -139,6 +139,10 @@ int url_parse(struct slice s, struct url *u, struct errmsg *e)
     struct slice scheme = head(s, n == 0 ? 0 : n - 1);
     u->tls = slice_ieq(scheme, SLICE_LIT("https"));
     if (!u->tls && !slice_ieq(scheme, SLICE_LIT("http"))) {
+        const struct slice userinfo = guess_userinfo(s);
+        if (userinfo.len > 0 && userinfo.p == s.p) {
+            scheme.len = 0; /* in "user:password@host", it is the user name */
+        }
         return err_set(e, E_INVAL, "unsupported protocol scheme \"%.*s\"", (int)scheme.len,
                        scheme.len == 0 ? "" : scheme.p);
     }
@@ -269,51 +273,26 @@ void url_target(struct buf *out, const struct url *u)
     }
 }
 
-static bool url_parameter_is_secret(struct slice name)
-{
-    static const char *const words[] = {"auth", "credential", "jwt", "key",  "pass",
-                                        "pwd",  "secret",     "sig", "token"};
-    for (; name.len > 0; name = tail(name, 1)) {
-        for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
-            if (slice_istarts(name, slice_str(words[i]))) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
-/* Appends @s, and masks the values of secret parameters in its query string. */
-static void url_mask_query(struct buf *out, struct slice s)
-{
-    size_t end;
-    size_t equals;
-    for (const char *separator = "?"; find_char(s, separator, &end); separator = "&") {
-        buf_add_slice(out, head(s, end + 1));
-        s = tail(s, end + 1);
-        const struct slice parameter = find_char(s, "&", &end) ? head(s, end) : s;
-        if (find_char(parameter, "=", &equals) && url_parameter_is_secret(head(s, equals))) {
-            buf_add_slice(out, head(s, equals + 1));
-            buf_add_str(out, "***");
-            s = tail(s, parameter.len);
-        }
-    }
-    buf_add_slice(out, s);
-}
-
 void url_show(struct buf *out, struct slice s)
 {
     struct url u;
-    struct slice userinfo = url_parse(s, &u, NULL) == 0 ? u.userinfo : guess_userinfo(s);
-    size_t colon;
-    if (!find_char(userinfo, ":", &colon)) {
-        url_mask_query(out, s);
-        return;
+    const struct slice userinfo = url_parse(s, &u, NULL) == 0 ? u.userinfo : guess_userinfo(s);
+    size_t query;
+    if (userinfo.len > 0) {
+        const size_t start = (size_t)(userinfo.p - s.p);
+        buf_add_slice(out, head(s, start));
+        buf_add_str(out, "***");
+        if (find_char(userinfo, "?#", &query)) {
+            return; /* the URL is invalid, and its '@' may be part of the query */
+        }
+        s = tail(s, start + userinfo.len);
     }
-    const size_t start = (size_t)(userinfo.p - s.p);
-    buf_add_slice(out, head(s, start + colon + 1));
-    buf_add_str(out, "***");
-    url_mask_query(out, tail(s, start + userinfo.len));
+    if (find_char(s, "?#", &query) && query + 1 < s.len) {
+        buf_add_slice(out, head(s, query + 1));
+        buf_add_str(out, "***");
+    } else {
+        buf_add_slice(out, s);
+    }
 }
 
 int url_hostport_split(struct slice s, struct slice *host, uint16_t *port, struct errmsg *e)
@@ -330,6 +309,9 @@ int url_hostport_split(struct slice s, struct slice *host, uint16_t *port, struc
     }
     if (memchr(s.p, '@', s.len) != NULL) { /* the errors below would quote the password */
         return err_set(e, E_INVAL, "address must be host:port, without a user or password");
+    }
+    if (memchr(s.p, '?', s.len) != NULL) {
+        return err_set(e, E_INVAL, "address must be host:port, without a query string");
     }
     size_t colon = s.len;
     while (colon > 0 && s.p[colon - 1] != ':') {

@@ -41,8 +41,8 @@ void url_resolve(struct buf *out, const struct url *base, struct slice ref);
  * stand in a request line percent-encoded. */
 void url_target(struct buf *out, const struct url *u);
 
-/* Append @s, a URL, as Go shows it in errors: a password becomes ***, even if the URL is
- * invalid. So does the value of a query parameter whose name suggests a secret. */
+/* Append @s, a URL, without the parts that can hold a credential: its user and password become
+ * ***, and so do its query and fragment. The URL may be invalid. */
 void url_show(struct buf *out, struct slice s);
 
 /* Split "host:port", "[v6]:port" or ":port". Names of ports other than numbers are refused.

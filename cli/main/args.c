@@ -34,7 +34,7 @@ static bool is_secret(char *arg, const char *next, char **value)
 }
 
 /* Overwrites everything after "=" in the flag @arg, or all of another argument, if it contains a
- * URL or a path with a password or a secret parameter. */
+ * URL or a path with a user or a query. */
 static void args_hide_url(char *arg)
 {
     char *equals = strchr(arg, '=');

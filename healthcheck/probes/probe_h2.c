@@ -93,7 +93,7 @@ static void grpc_result(struct hc_probe *probe)
     } else if (status == HC_SERVING) {
         hc_probe_note(probe, "serving");
         buf_add_str(&probe->output, "gRPC check ");
-        buf_add_slice(&probe->output, probe->def->target);
+        url_show(&probe->output, probe->def->target);
         buf_add_str(&probe->output, ": success");
         hc_probe_keep_connection(probe);
         hc_probe_finish(probe, REG_PASSING);
@@ -101,7 +101,7 @@ static void grpc_result(struct hc_probe *probe)
         const char *name = hc_grpc_serving_text(status);
         hc_probe_note(probe, "serving status %d", status);
         buf_add_str(&probe->output, "gRPC ");
-        buf_add_slice(&probe->output, probe->def->target);
+        url_show(&probe->output, probe->def->target);
         buf_add_str(&probe->output, " serving status: ");
         if (name != NULL) {
             buf_add_str(&probe->output, name);

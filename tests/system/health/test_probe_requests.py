@@ -1,4 +1,4 @@
-"""Checks send the host names that Consul sends, hide passwords and reload the system's CAs."""
+"""Checks send the host names that Consul sends, hide credentials and reload the system's CAs."""
 
 import socket
 from types import SimpleNamespace
@@ -142,7 +142,7 @@ def test_password_is_masked(node, start):
     for i, definition in enumerate(definitions):
         register(node, f"password-{i}", definition)
     results = [result(node, f"password-{i}") for i in range(len(definitions))]
-    assert results[0] == ("passing", f"HTTP GET http://me:***@{address}/: 200 OK Output: ")
+    assert results[0] == ("passing", f"HTTP GET http://***@{address}/: 200 OK Output: ")
     assert target.requests[0]["Authorization"] == "Basic bWU6aHVudGVyMg=="
     assert [output for _, output in results if "hunter2" in output] == []
     assert "hunter2" not in node.request("GET", "/v1/health/state/any").text
@@ -193,3 +193,36 @@ def test_each_probe_closes_its_connection(node, start, certificate):
     for i, case in enumerate(cases):
         assert result(node, f"closes-{i}")[0] == "passing", case
         assert request_counts[i] <= 1, case
+
+
+def test_user_and_query_are_masked(node, start):
+    query = "?code=hunter2"
+    target = start(
+        http1(
+            {
+                "/": OK,
+                f"/{query}": OK,
+                "/?hunter2": OK,
+                f"/broken{query}": b"nonsense",
+                "/moved": redirect(f"/broken{query}#hunter2"),
+                "/invalid": redirect(f"ftp://hunter2@files/{query}"),
+            }
+        )
+    )
+    address, grpc_address = target.address, start(grpc(SERVING)).address
+    urls = [f"http://{address}/{path}" for path in (query, "?hunter2", "moved", "invalid")]
+    urls += [f"http://hunter2@{address}/", f"hunter2:pw@{address}/", f"{address}/{query}"]
+    urls += [f"http://{address}x/?mail=a@b&code=hunter2", f"http://127.0.0.1:1/{query}"]
+    definitions = [{"HTTP": url} for url in urls] + [{"GRPC": f"{grpc_address}/web{query}"}]
+    for kind in ("TCP", "UDP", "GRPC", "H2PING"):
+        definitions += [{kind: f"{address}{query}"}, {kind: f"http://{address}/{query}"}]
+    for i, definition in enumerate(definitions):
+        service = {"Name": "masked", "ID": f"m{i}", "Port": 1}
+        check = {"CheckID": f"query-{i}", "Interval": "1s", **definition}
+        node.put("/v1/agent/service/register", {**service, "Check": check})
+    results = [result(node, f"query-{i}") for i in range(len(definitions))]
+    assert results[0] == ("passing", f"HTTP GET http://{address}/?***: 200 OK Output: ")
+    for path in ("agent/checks", "health/service/masked", "x/service/masked", "x/events"):
+        assert "hunter2" not in str(node.get(f"/v1/{path}")), path
+    assert b"hunter2" not in node.cli("explain", "masked").stdout
+    assert "hunter2" not in node.log()

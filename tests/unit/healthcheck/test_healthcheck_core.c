@@ -423,10 +423,11 @@ static void errors_read_as_those_of_go(void **state)
     (void)state;
     struct buf b = BUF_INIT;
     hc_http_error(&b, SLICE_LIT("POST"), SLICE_LIT("http://u:p@h/\"x"), "EOF");
-    assert_text(&b, "Post \"http://u:***@h/\\\"x\": EOF");
+    assert_text(&b, "Post \"http://***@h/\\\"x\": EOF");
     buf_reset(&b);
-    hc_http_error(&b, SLICE_LIT("GET"), SLICE_LIT("http://h/key=1?Token=a?b&x=key&&api_key=c"), "EOF");
-    assert_text(&b, "Get \"http://h/key=1?Token=***&x=key&&api_key=***\": EOF");
+    hc_http_error(&b, SLICE_LIT("GET"), SLICE_LIT("http://h/key=1?Token=a?b&x=key&&api_key=c"),
+                  "EOF");
+    assert_text(&b, "Get \"http://h/key=1?***\": EOF");
     buf_fini(&b);
 }
 

@@ -302,7 +302,7 @@ static void https_speaks_http2_where_the_target_wants_to(void **state)
                             .tls_skip_verify = true,
                             .target = target("https://%s/p?q", s)};
     expect(&def, REG_PASSING,
-           format(text_b, "HTTP PUT https://%s/p?q: 200 OK Output: hi", s->address));
+           format(text_b, "HTTP PUT https://%s/p?***: 200 OK Output: hi", s->address));
     buf_add_char(&s->request, '\0');
     assert_string_equal(s->request.p,
                         format(text_b,
@@ -311,12 +311,12 @@ static void https_speaks_http2_where_the_target_wants_to(void **state)
                                "x-check: A b\naccept: text/plain, text/*, */*\n{}",
                                s->address));
     s->reply = "503";
-    expect(
-        &def, REG_CRITICAL,
-        format(text_b, "HTTP PUT https://%s/p?q: 503 Service Unavailable Output: hi", s->address));
+    expect(&def, REG_CRITICAL,
+           format(text_b, "HTTP PUT https://%s/p?***: 503 Service Unavailable Output: hi",
+                  s->address));
     s->mode = REFUSE;
     expect(&def, REG_CRITICAL,
-           format(text_b, "Put \"https://%s/p?q\": stream error: stream ID 1; REFUSED_STREAM",
+           format(text_b, "Put \"https://%s/p?***\": stream error: stream ID 1; REFUSED_STREAM",
                   s->address));
     s->mode = GOAWAY;
     run(&def);
