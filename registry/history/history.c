@@ -1,9 +1,11 @@
 /* Records the history of each entry, and maintains the floor. */
 #include "registry/history/history_writer.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "base/log/problems.h"
 #include "registry/codec.h"
 #include "registry/core/capacity.h"
 #include "registry/core/log_clock.h"
@@ -17,14 +19,14 @@ enum {
     CHECK_INTERVAL_MS = 1000,   /* for age and disk space; every entry checks the size */
     RETENTION_STEPS = 64        /* expiry scans all versions, so the floor rises in large steps */
 };
-#define DISK_FREE_MIN (UINT64_C(512) << 20) /* with fewer free bytes, history shrinks */
+/* In bytes. It exceeds capacity_disk_needed(), so history shrinks before writes are rejected. */
+#define DISK_FREE_MIN (UINT64_C(256) << 20)
 
 /* The fields belong to the writer thread, unless they are atomic. */
 struct history_state {
     uint64_t size_max;               /* in bytes; 0 disables history */
     int64_t retention_ms;            /* the age limit */
     bool has_garbage;                /* expired rows may await deletion */
-    bool disk_low;                   /* the disk is nearly full, so every entry checks the size */
     int64_t checked_ms;              /* the time of the last check of the limits */
     atomic_uint_fast64_t next_floor; /* the floor that the leader should propose, or 0 */
 };
@@ -131,6 +133,43 @@ static uint64_t floor_for_size(struct reg *reg, uint64_t floor, uint64_t size, u
     return 0;
 }
 
+/* Return the bytes that this server's disk lacks. Unused pages of the data file count as free, so
+ * that history which was just deleted is not needed again. */
+static uint64_t disk_shortage(struct reg *reg)
+{
+    const uint64_t free_bytes = capacity_disk(reg);
+    if (free_bytes >= DISK_FREE_MIN) {
+        return 0;
+    }
+    const uint64_t allocated = tables_on_disk(tx_tables(reg->tx));
+    const uint64_t unused = allocated - MIN(allocated, tx_size(reg->tx));
+    return DISK_FREE_MIN - MIN(DISK_FREE_MIN, free_bytes + unused);
+}
+
+/* Raise the floor of this server alone, if a part of its @size bytes of history can cover the
+ * shortage of its disk. The other servers keep their history. */
+static void shrink_for_disk(struct reg *reg, struct reg_history floor, uint64_t size)
+{
+    const uint64_t shortage = disk_shortage(reg);
+    struct journal_row row;
+    if (shortage == 0 || shortage >= size) {
+        return;
+    }
+    const uint64_t index = floor_for_size(reg, floor.from_index, size, size - shortage);
+    if (index == 0 || !journal_at(reg->tx, index, &row)) {
+        return;
+    }
+    history_restart_at(reg, index, MAX(row.ms, floor.from_ms));
+    log_warn("registry",
+             "Discarded the oldest history because the disk is nearly full: first_index=%" PRIu64
+             " needed_bytes=%" PRIu64,
+             index, shortage);
+    problem_report(FROM_EVENT, CONDITION_DISK_FILLING, SLICE_LIT("history"),
+                   "The disk is nearly full, so this server discarded its history before index "
+                   "%" PRIu64,
+                   index);
+}
+
 /* Determine the floor that the leader should propose. Unless @force is set, age and disk space are
  * checked only at intervals. */
 static void check_limits(struct reg *reg, bool force)
@@ -139,17 +178,15 @@ static void check_limits(struct reg *reg, bool force)
     const struct reg_history floor = history_floor(reg->tx);
     const int64_t elapsed_ms = entry_time_ms(reg) - history->checked_ms;
     const uint64_t size = floor.from_index != 0 ? mvcc_size(reg->tx) : 0;
-    if (floor.from_index == 0 || (!force && !history->disk_low && size <= history->size_max &&
-                                  elapsed_ms >= 0 && elapsed_ms < CHECK_INTERVAL_MS)) {
+    if (floor.from_index == 0 || (!force && size <= history->size_max && elapsed_ms >= 0 &&
+                                  elapsed_ms < CHECK_INTERVAL_MS)) {
         return;
     }
     history->checked_ms = entry_time_ms(reg);
-    /* On a nearly full disk, history shrinks before writes are rejected
-     * (api/http/request/capacity.c). */
-    history->disk_low = capacity_disk(reg) < DISK_FREE_MIN;
-    const uint64_t allowed =
-        history->disk_low && size / 2 < history->size_max ? size / 2 : history->size_max;
-    uint64_t next = size > allowed ? floor_for_size(reg, floor.from_index, size, allowed) : 0;
+    shrink_for_disk(reg, floor, size);
+    uint64_t next = size > history->size_max
+                        ? floor_for_size(reg, floor.from_index, size, history->size_max)
+                        : 0;
     const int64_t oldest_ms = clock_confirmed_ns(reg) / 1000000 - history->retention_ms;
     struct journal_row row;
     if (oldest_ms - floor.from_ms > history->retention_ms / RETENTION_STEPS &&

@@ -1,8 +1,9 @@
 /* The retention of history.
  *
  * The leader raises the floor (history_read.h) on all servers when history exceeds its age or size
- * limit. A large restore moves it to the present. Each server deletes the versions below the floor
- * in the background. Times are the leader's wall-clock times from the log, in Unix milliseconds. */
+ * limit. A large restore moves it to the present, and a server that lacks disk space raises its
+ * own. Each server deletes the versions below the floor in the background. Times are the leader's
+ * wall-clock times from the log, in Unix milliseconds. */
 #ifndef REGISTRY_HISTORY_HISTORY_H_
 #define REGISTRY_HISTORY_HISTORY_H_
 

@@ -43,9 +43,7 @@ CLIENTS, CLIENT_PAUSE_S = 8, 0.02
 HOLDERS, HOLDER_PAUSE_S = 2, 0.1
 AGENTS = 2
 RECOVERY_LIMIT_S = 10
-# A leader with less than 512 MiB free keeps discarding history. The smaller disk therefore tests
-# the feed while its history vanishes, and the larger one lets every subscriber resume.
-SMALL_DISK_MIB = (512, 768)
+SMALL_DISK_MIB = 512
 PREFIX = "chaos/"
 WRITES = ("write", "delete", "cas", "add", "acquire", "release")
 EPOCHS = max(1, round(settings.duration_s() / float(os.environ.get("CHAOS_EPOCH_SECONDS") or 150)))
@@ -194,7 +192,7 @@ def run_epoch(deploy, mounts, planned, measurements, seed, epoch, limit_s):
     print(f"\nseed {seed}, epoch {epoch}: {len(servers)} servers")
     if enter_mount_namespace():
         deployment.small_disk = servers[-1]
-        mounts.enter_context(tmpfs(servers[-1].data_dir, SMALL_DISK_MIB[(seed + epoch) % 2]))
+        mounts.enter_context(tmpfs(servers[-1].data_dir, SMALL_DISK_MIB))
     servers.start()
     for agent in deployment.agents:
         agent.start()
