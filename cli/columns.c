@@ -63,3 +63,11 @@ void cell_author(struct table *t, const json_t *row)
         table_add_str(t, author);
     }
 }
+
+const char *version_missing_value(const json_t *version)
+{
+    if (object_bool(version, "Withheld")) {
+        return "(needs key:write)";
+    }
+    return object_bool(version, "Purged") ? "(purged)" : "(deleted)";
+}

@@ -28,5 +28,7 @@ void cell_int(struct table *t, const json_t *value);
 void cell_time(struct table *t, const json_t *value);
 /* Adds the author of a change, from the fields By and Server of @row. */
 void cell_author(struct table *t, const json_t *row);
+/* Returns the text that replaces the value of a key's @version, which has none. */
+const char *version_missing_value(const json_t *version);
 
 #endif

@@ -7,6 +7,7 @@
 #include "api/endpoints/common.h"
 #include "base/encoding.h"
 #include "base/text/json_emit.h"
+#include "registry/query/visibility.h"
 
 enum {
     LIMIT_DEFAULT = 60,
@@ -97,6 +98,10 @@ void kv_search_render(struct api_req *r, struct buf *out)
         buf_reset(last);
         buf_add_slice(last, entry.key);
         bytes += entry.value.len;
+        if (!reg_kv_value_is_visible(r->reader, r->acl, &entry)) {
+            reg_read_hide(r->reader);
+            entry.value = none;
+        }
         const bool in_key = search_term_find(entry.key, query) != NULL;
         const char *match = in_key ? NULL : search_term_find(entry.value, query);
         if (in_key || match != NULL) {

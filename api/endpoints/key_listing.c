@@ -37,3 +37,12 @@ const char *key_listing_denial(struct api_req *r, struct slice prefix)
     }
     return api_denial_tree(r, prefix, ACL_LIST);
 }
+
+const char *key_value_denial(struct api_req *r, const struct reg_kv *entry)
+{
+    if (reg_kv_value_is_visible(r->reader, r->acl, entry)) {
+        return NULL;
+    }
+    return handler_printf(r, "%s. Reading an earlier value of a key requires write permission",
+                          api_denial(r, ACL_KEY, entry->key, ACL_WRITE));
+}

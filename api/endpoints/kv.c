@@ -35,6 +35,23 @@ static void watch_neighbourhood(struct api_req *r, struct api_resource *res, uin
     res->private_body = true; /* the index moves with other keys */
 }
 
+/* A result without some of its values could pass for a complete one, so it is refused. */
+static const char *values_denial(struct api_req *r)
+{
+    struct reg_iter it;
+    struct reg_kv e;
+    const char *denial = NULL;
+    if (r->acl == NULL || !reg_read_is_historical(r->reader) || api_flag(r, "keys")) {
+        return NULL;
+    }
+    reg_kvs(r->reader, &it, r->tail, slice_of(NULL, 0));
+    while (denial == NULL && reg_kvs_next(&it, &e)) {
+        denial = key_value_denial(r, &e);
+    }
+    reg_iter_end(&it);
+    return denial;
+}
+
 static void find_below(struct api_req *r, struct api_resource *res)
 {
     res->index = reg_index(r->reader, REG_W_PREFIX, r->tail);
@@ -51,7 +68,8 @@ void kv_find(struct api_req *r, struct api_resource *res)
     struct reg_kv e;
     if (api_flag(r, "keys") || api_flag(r, "recurse")) {
         const bool listable = !key_listing_of(r->server, r->acl, r->tail).check_each_key;
-        if (listable || api_find_allowed(res, api_denial_tree(r, r->tail, ACL_LIST))) {
+        if ((listable || api_find_allowed(res, api_denial_tree(r, r->tail, ACL_LIST))) &&
+            api_find_allowed(res, values_denial(r))) {
             find_below(r, res);
         }
         return;
@@ -73,7 +91,7 @@ void kv_find(struct api_req *r, struct api_resource *res)
     } else if (reg_kv_is_purged(&e)) {
         res->status = 410;
         res->error = "The value of this key at that time was purged";
-    } else if (api_flag(r, "raw")) {
+    } else if (api_find_allowed(res, key_value_denial(r, &e)) && api_flag(r, "raw")) {
         res->raw = true;
         res->content_type = "text/plain";
     }

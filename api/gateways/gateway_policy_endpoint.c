@@ -2,6 +2,7 @@
  * recorded in history like any key. This endpoint adds validation. */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
+#include "api/endpoints/key_listing.h"
 #include "api/gateways/gateway_policy.h"
 #include "api/gateways/handlers.h"
 #include "base/text.h"
@@ -18,6 +19,8 @@ void routes_policy_find(struct api_req *r, struct api_resource *res)
     if (!reg_kv_find(r->reader, key, &entry)) {
         res->status = 404;
         res->error = "No gateway policy is set";
+    } else {
+        (void)api_find_allowed(res, key_value_denial(r, &entry)); /* it sets the status */
     }
 }
 

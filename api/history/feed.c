@@ -15,6 +15,7 @@
 #include "api/history/handlers.h"
 #include "registry/acl/acl_object.h"
 #include "registry/catalog/service_names.h"
+#include "registry/query/visibility.h"
 
 enum { NAME_AS_EVENTS = 1, NAME_CATALOG = 2, NAME_KEYS = 4 };
 enum {
@@ -260,8 +261,35 @@ static const struct api_source feed_source = {.open = feed_open,
 
 /* ---- The endpoint ---- */
 
-/* Returns false if the subscriber's copy at @index is not a valid base for further changes. */
-static bool can_resume(struct api_req *r, uint64_t index)
+/* Returns true if the changes after @index may include a value that the subscriber cannot see. It
+ * also returns true if there are too many changes to examine on the loop. */
+static bool replays_earlier_values(struct api_req *r, const struct feed_query *q, uint64_t index)
+{
+    const uint64_t newest = reg_read_index(r->reader);
+    if (!q->keys || r->acl == NULL || index >= newest || acl_check_tree(r->acl, q->prefix)) {
+        return false;
+    }
+    const struct key_listing listing = key_listing_of(r->server, r->acl, q->prefix);
+    struct reg_history history;
+    struct reg_change change;
+    reg_history(r->reader, &history);
+    bool found = history.from_index == 0 || index < history.from_index ||
+                 newest - index > REPLAY_INDEXES_MAX;
+    struct reg_changelog *log = reg_changelog_forward(r->reader, index);
+    reg_changelog_filter_kinds(log, 1U << REG_KIND_KV);
+    reg_changelog_filter_prefix(log, q->prefix);
+    for (unsigned rows = 0; !found && reg_changelog_next(log, &change); rows++) {
+        reg_changelog_read_after(log);
+        found = rows == loop_limits.command_rows ||
+                (change.exists && key_listing_includes(&listing, change.after.kv.key) &&
+                 !reg_kv_value_is_visible(r->reader, r->acl, &change.after.kv));
+    }
+    reg_changelog_end(log);
+    return found;
+}
+
+/* Returns false if the subscriber needs the whole state instead of the changes after @index. */
+static bool can_resume(struct api_req *r, const struct feed_query *q, uint64_t index)
 {
     const struct slice none = {NULL, 0};
     struct reg_acl token;
@@ -275,8 +303,9 @@ static bool can_resume(struct api_req *r, uint64_t index)
          reg_index(r->reader, REG_W_ACL_ROLES, none) > index ||
          (reg_acl_find(r->reader, REG_ACL_TOKEN, slice_str(r->who->accessor), &token) &&
           token.modify_index > index));
+    const bool can = !is_foreign && !permissions_changed && !replays_earlier_values(r, q, index);
     reg_read_end(r->reader);
-    return !is_foreign && !permissions_changed;
+    return can;
 }
 
 /* Reads the index to resume from. A browser that reconnects sends it in a header. */
@@ -348,7 +377,7 @@ static void feed_subscribe(struct api_req *r)
     name_encode(name, &q);
     api_follow(r, &feed_source, buf_slice(name),
                q.as_events ? "text/event-stream" : "application/x-ndjson",
-               from != 0 && can_resume(r, from) ? from : 0);
+               from != 0 && can_resume(r, &q, from) ? from : 0);
 }
 
 /* A follower can apply an entry, and report its index, before the leader's store has it. Only a

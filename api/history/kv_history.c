@@ -11,6 +11,7 @@
 #include "registry/catalog/service_names.h"
 #include "registry/history/changelog.h"
 #include "registry/history/history_purge.h"
+#include "registry/query/visibility.h"
 
 enum { VERSIONS_DEFAULT = 100, VERSIONS_MAX = 1000, RESPONSE_BYTES_MAX = 4 * 1024 * 1024 };
 enum { KEYS_MAX = 100000, KEYS_BYTES_MAX = 16 * 1024 * 1024 };
@@ -89,10 +90,12 @@ void kv_history_find(struct api_req *r, struct api_resource *res)
 static void write_version(struct api_req *r, const struct reg_change *change, struct json *j)
 {
     const bool purged = change->exists && reg_kv_is_purged(&change->after.kv);
+    const bool withheld =
+        change->exists && !reg_kv_value_is_visible(r->reader, r->acl, &change->after.kv);
     json_emit(j, "{Index:?,Time:?", J(change->index), J_DATE(change->ms * 1000000));
     author_write(r, &change->by, j);
     json_key(j, "Value");
-    if (change->exists && !purged) {
+    if (change->exists && !purged && !withheld) {
         json_str(j, change->after.kv.value);
     } else {
         json_nil(j);
@@ -101,6 +104,7 @@ static void write_version(struct api_req *r, const struct reg_change *change, st
         json_put_u64(j, "Flags", change->after.kv.flags);
     }
     json_put_optional_bool(j, "Purged", purged);
+    json_put_optional_bool(j, "Withheld", withheld);
     json_obj_end(j);
 }
 

@@ -29,7 +29,7 @@ static void cell_version_value(struct table *t, const json_t *version)
     const json_t *value = json_object_get(version, "Value");
     struct buf text = BUF_INIT;
     if (!json_is_string(value)) {
-        buf_add_str(&text, object_bool(version, "Purged") ? "(purged)" : "(deleted)");
+        buf_add_str(&text, version_missing_value(version));
     } else {
         const char *s = json_string_value(value);
         size_t n = strnlen(s, VALUE_SHOWN);
@@ -82,7 +82,7 @@ const struct cli_command cli_kv_history = {
     .help =
         "Lists the versions of a key, newest first, with the author and the note (`kv put -note`) "
         "of each. Long values are shortened. To print a complete version, run `rollcall kv get "
-        "-at=INDEX KEY`.",
+        "-at=INDEX KEY`. Earlier values need write permission on the key.",
     .example = "rollcall kv history app/limit",
     .flags = kv_history_flags,
     .values_size = sizeof(struct kv_history_values),

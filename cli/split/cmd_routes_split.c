@@ -262,6 +262,9 @@ static int split_undo(struct cli_call *call)
     if (current == NULL || !cli_send(q, "Error reading the history of the split")) {
         return 1;
     }
+    if (object_bool(json_array_get(q->json, 1), "Withheld")) {
+        return cli_error("Error: -undo needs write permission on the key %s", split_key(call));
+    }
     const char *previous = split_previous(call, q->json);
     if (previous == NULL) {
         return cli_error(

@@ -62,7 +62,7 @@ static void split_cell_version(struct table *t, const json_t *version)
     struct route_split split;
     struct buf text = BUF_INIT;
     if (!json_is_string(json_object_get(version, "Value"))) {
-        buf_add_str(&text, object_bool(version, "Purged") ? "(purged)" : "(deleted)");
+        buf_add_str(&text, version_missing_value(version));
     } else if (route_split_parse(slice_str(object_str(version, "Value")), &split, NULL) == 0) {
         route_split_describe_stored(&text, &split);
     } else {

@@ -134,10 +134,13 @@ function versionView({ key, stored, history, format, blocked, state }, position)
   const previous = history[position + 1];
   const close = () => void (state.selected = 0);
   const revert = () => revertKeys(key, String(version.Index), { diff: changes(stored.text, baseText(version), format), done: close });
+  const gap = previous?.Purged ? 'was purged' : previous?.Withheld && 'needs write permission';
   const content = version.Purged
     ? html`<p class="none">Purged. The value of this version was erased and cannot be restored.</p>`
-    : html`${previous?.Purged && html`<p class="hint">The preceding version was purged, so all lines are shown as added.</p>`}
-      ${changes(baseText(previous), baseText(version), format)}`;
+    : version.Withheld
+      ? html`<p class="none">Earlier values need write permission on this key.</p>`
+      : html`${gap && html`<p class="hint">The preceding version ${gap}, so all lines are shown as added.</p>`}
+        ${changes(baseText(previous), baseText(version), format)}`;
   return html`<div class="compare">
     <p>${version.By && html`<b>${version.By}</b>, `}${full(ms(version.Time))}${version.Note && `: ${version.Note}`} ${versionLabels(version)}</p>
     ${content}
@@ -147,9 +150,12 @@ function versionView({ key, stored, history, format, blocked, state }, position)
 /** Returns the text of a version with the line endings of the editor. @param {any} version @returns {string} */
 const baseText = (version) => (version?.Value ?? '').replace(/\r\n?/g, '\n');
 
+/** Returns true if the server does not return the value that a version had. @param {any} version */
+const lacksValue = (version) => !!(version?.Purged || version?.Withheld);
+
 /** @param {any} version */
 const versionLabels = (version) =>
-  [version.Undo && 'undo', version.Purged ? 'purged' : version.Value === null && 'deleted'].map((label) => label && html`<span class="badge">${label}</span>`);
+  [version.Undo && 'undo', version.Purged ? 'purged' : version.Value === null && !version.Withheld && 'deleted'].map((label) => label && html`<span class="badge">${label}</span>`);
 
 /** Returns true if the server may have omitted older versions. @param {any[]} versions @param {number} limit */
 function isCut(versions, limit) {
@@ -188,7 +194,7 @@ function historyList(editor) {
     return html`<li><button type="button" class="plain" aria-pressed=${selected} data-tip=${full(ms(version.Time))}
         @click=${() => (state.selected = selected ? 0 : version.Index)}>${clock(version.Time)}</button>
       <span>${version.By} ${versionLabels(version)} <span class="dim">${version.Note}</span></span>
-      ${!version.Purged && !previous?.Purged && (previous || !historyCut) && tallyOf(previous, version)}</li>`;
+      ${!lacksValue(version) && !lacksValue(previous) && (previous || !historyCut) && tallyOf(previous, version)}</li>`;
   };
   return html`<h3>History</h3><ol class="changes history">${each(history, (version) => version.Index, item)}</ol>${historyNote(editor)}`;
 }

@@ -137,6 +137,24 @@ bool reg_kv_find(struct reg_reader *rd, struct slice key, struct reg_kv *out)
     return dead_session_view_key(rd->tx, out, &unused);
 }
 
+bool reg_kv_value_is_visible(struct reg_reader *rd,
+                             const struct acl *acl,
+                             const struct reg_kv *entry)
+{
+    const uint64_t index = tx_read_index(rd->tx);
+    if (index == 0 || entry->value.len == 0 || acl_may(acl, ACL_KEY, entry->key, ACL_WRITE)) {
+        return true;
+    }
+    struct reg_kv current;
+    const bool lags = tx_lags(rd->tx);
+    tx_read_at(rd->tx, 0);
+    tx_set_lag(rd->tx, lags || state_lags(&rd->state));
+    const bool exists = reg_kv_find(rd, entry->key, &current);
+    tx_read_at(rd->tx, index);
+    tx_set_lag(rd->tx, lags);
+    return exists && slice_eq(current.value, entry->value);
+}
+
 static bool shows_session(struct reg_reader *rd, const struct reg_session *s)
 {
     const bool visible = reg_session_is_allowed(rd->as, s, ACL_READ);

@@ -55,6 +55,12 @@ static inline bool reg_keys_are_listable(const struct acl *acl,
     return !list_policy || acl_may(acl, ACL_KEY, prefix, ACL_LIST);
 }
 
+/* Return true if a token that can read the key of @entry can also see its value. @entry is a
+ * version in the state that @rd shows. A value that the key no longer has requires key:write. */
+bool reg_kv_value_is_visible(struct reg_reader *rd,
+                             const struct acl *acl,
+                             const struct reg_kv *entry);
+
 /* Consul does not require node:read for instances and service checks in catalog/services, the agent
  * endpoints and transactions. The next two functions are only for those endpoints, and for code
  * that needs the service names of catalog/services. */

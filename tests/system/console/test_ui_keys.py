@@ -239,6 +239,16 @@ def test_undo_of_a_save_spares_a_later_write(ui):
     assert value_of(ui.server, "app/web.json") == b"theirs"
 
 
+def test_reader_sees_versions_without_earlier_values(acl_ui, browser):
+    acl_ui.server.put("/v1/kv/secret", "leaked")
+    acl_ui.server.put("/v1/kv/secret", "rotated")
+    acl_ui.log_in(acl_ui.server.create_token('key_prefix "" { policy = "read" }'))
+    open_key(acl_ui, "secret", "rotated")
+    select_version(acl_ui, 2)
+    acl_ui.wait_text("Earlier values need write permission", ".compare")
+    assert "leaked" not in browser.text() and "deleted" not in browser.text(".history")
+
+
 def test_version_is_restored_exactly_unless_it_was_purged(ui, browser):
     ui.server.put("/v1/kv/secret", "leaked")
     ui.server.put("/v1/kv/secret?flags=5", b"\xff\x00")
