@@ -10,7 +10,8 @@
  *
  * The server saves an undo copy (snapshot_undo.h) before it proposes the first piece. If other
  * commands were applied between that and the end, it replaces the copy with the state immediately
- * before the end, so that an undo loses no acknowledged write.
+ * before the end, so that an undo loses no acknowledged write. It also does so if the restore has
+ * discarded the history, which that copy then includes.
  *
  * A Consul snapshot is converted to the same rows during both readings (snapshot_consul.h). */
 #include <errno.h>
@@ -35,6 +36,8 @@
 #include "base/log/progress.h"
 #include "base/rand.h"
 #include "base/text/json_emit.h"
+#include "registry/core/history_read.h"
+#include "registry/disk/erasure.h"
 #include "registry/disk/restore_room.h"
 #include "registry/routes/route.h"
 #include "registry/snapshot/restore_options.h"
@@ -49,6 +52,7 @@ enum {
     PAUSE_MS = 20,
     FULL_MS = 10 * 1000,        /* to wait for a place in the queue */
     LEADER_MS = 60 * 1000,      /* ... for a leader, after the last command that it took */
+    ERASURE_MS = 60 * 1000,     /* ... for a purge to reach the undo copies */
     ROUTES_MS = 5 * 1000,       /* ... for the routes */
     BACKLOG_MS = 15 * 60 * 1000 /* ... for a checkpoint */
 };
@@ -71,6 +75,7 @@ struct restoring {
     struct undo_copy copy;
     uint64_t copy_index; /* the registry index at which the copy was saved */
     bool copy_is_exact;  /* it has every write up to the end of the restore */
+    bool copy_has_history;
     struct restore_report report;
     bool recovery;     /* a plain restore gets REG_RESTORE_RECOVERY */
     bool is_secondary; /* the restore gets REG_RESTORE_SECONDARY */
@@ -366,8 +371,9 @@ static void cut_read(const struct restoring *w, off_t at, off_t *cut)
 static int read_archive(struct restoring *w, struct errmsg *e)
 {
     const struct state_visitor visitor = {on_header, on_row, w};
-    struct archive_reader *r =
-        archive_reader_new(&visitor, reg_restore_max_past(w->server->store, w->server->state_max));
+    struct archive_reader *r = archive_reader_new(
+        &visitor,
+        w->undoes != 0 ? UINT64_MAX : reg_restore_max_past(w->server->store, w->server->state_max));
     struct archive_meta meta;
     char bytes[READ_SIZE];
     uint64_t rows;
@@ -396,6 +402,14 @@ static int read_archive(struct restoring *w, struct errmsg *e)
     return rc;
 }
 
+/* The history in an undo copy was on this disk before, in a fraction of its size in the archive. It
+ * is not counted, so that it cannot prevent the undo. */
+static int restoring_check_room(struct restoring *w)
+{
+    const uint64_t bytes = w->undoes != 0 ? w->bytes - w->past : w->bytes;
+    return reg_restore_room(w->server->store, w->fd, bytes, &w->e);
+}
+
 /* All of the archive is good. Can it be restored here? */
 static int check_fits(struct restoring *w)
 {
@@ -422,7 +436,7 @@ static int check_fits(struct restoring *w)
                        "the state in the snapshot exceeds limits.state_max_size: raise the limit "
                        "on each server");
     }
-    return reg_restore_room(w->server->store, w->fd, w->bytes, &w->e);
+    return restoring_check_room(w);
 }
 
 static int examine_archive(struct restoring *w)
@@ -460,7 +474,42 @@ static int save_current_state(struct restoring *w)
                        "restore without undo: -skip-save (HTTP: ?skip-save). Cause: %s",
                        cause.text);
     }
-    return reg_restore_room(w->server->store, w->fd, w->bytes, &w->e);
+    return restoring_check_room(w);
+}
+
+/* Returns true if the restore, which has ended, has discarded the history up to @index. */
+static bool has_discarded_history(const struct restoring *w, uint64_t index)
+{
+    struct reg_reader *reader;
+    struct reg_history history;
+    if ((w->past_from != 0 && !is_kv_only(w)) ||
+        reg_reader_open(w->server->store, NULL, NULL, &reader) != 0) {
+        return true;
+    }
+    reg_read_begin(reader);
+    reg_history(reader, &history);
+    reg_read_end(reader);
+    reg_reader_close(reader);
+    return history.from_index > index;
+}
+
+/* Replaces the copy with @previous and its history, if the restore has discarded that. */
+static void save_history(struct restoring *w, struct reg_snapshot *previous)
+{
+    struct errmsg e;
+    if (!has_discarded_history(w, reg_snapshot_index(previous)) ||
+        !reg_snapshot_with_past(previous)) {
+        return;
+    }
+    w->copy_has_history = undo_copy_save(&w->copy, w->server, previous, &e) == 0;
+    if (w->copy_has_history) {
+        log_warn("agent", "The restore moved the earlier history to its undo copy: path=%s",
+                 w->copy.path);
+    } else {
+        log_error("agent", "Cannot save the history that the restore discarded: error=\"%s\"",
+                  e.text);
+        reg_snapshot_without_past(previous);
+    }
 }
 
 /* Replaces the copy with @previous, the state before the end, if that has more commands than those
@@ -468,9 +517,12 @@ static int save_current_state(struct restoring *w)
 static void update_copy(struct restoring *w, struct reg_snapshot *previous)
 {
     struct errmsg e = {"this server did not capture the state"};
-    w->copy_is_exact =
-        previous != NULL && (reg_snapshot_index(previous) == w->copy_index + 1 + w->pieces ||
-                             undo_copy_save(&w->copy, w->server, previous, &e) == 0);
+    if (previous != NULL) {
+        save_history(w, previous);
+        w->copy_is_exact = w->copy_has_history ||
+                           reg_snapshot_index(previous) == w->copy_index + 1 + w->pieces ||
+                           undo_copy_save(&w->copy, w->server, previous, &e) == 0;
+    }
     if (!w->copy_is_exact) {
         log_warn("agent", "The undo copy lacks the writes during the restore: error=\"%s\"",
                  e.text);
@@ -491,6 +543,21 @@ static int propose_end(struct restoring *w)
     }
     reg_snapshot_close(previous);
     return rc;
+}
+
+/* Fails an undo whose copy may have a purged value. Waits up to @wait_ms for the erasure. */
+static int check_purges(struct restoring *w, uint64_t wait_ms)
+{
+    const uint64_t until_ms = clock_mono_ms() + wait_ms;
+    while (w->undoes != 0 && !reg_undo_copies_are_erased(w->server->store)) {
+        if (clock_mono_ms() >= until_ms) {
+            return err_set(&w->e, E_BUSY,
+                           "a purge has not been applied to the undo copy yet, so nothing was "
+                           "changed: repeat the undo");
+        }
+        pause_ms(PAUSE_MS);
+    }
+    return 0;
 }
 
 /* Keeps the copy unless the restore has certainly failed. */
@@ -526,6 +593,9 @@ static int propose_all(struct restoring *w)
     }
     if (rc == 0) {
         rc = propose_piece(w);
+    }
+    if (rc == 0) {
+        rc = check_purges(w, 0);
     }
     if (rc == 0) {
         w->end_was_sent = true;
@@ -610,7 +680,11 @@ static void restore(void *arg)
             .name = "rollcall.snapshot.restored_share",
             .help = "Progress of the last snapshot restore sent to this server, from 0 to 1."});
     }
-    int rc = w->undoes == 0 ? 0 : undo_copy_open(w->server, w->undoes, &w->fd, &w->e);
+    int rc = check_purges(w, ERASURE_MS);
+    reg_undo_copies_lock(w->server->store);
+    if (rc == 0 && w->undoes != 0) {
+        rc = undo_copy_open(w->server, w->undoes, &w->fd, &w->e);
+    }
     if (rc == 0) {
         rc = examine_archive(w);
     }
@@ -620,6 +694,7 @@ static void restore(void *arg)
     if (rc == 0 && !w->is_dry_run) {
         rc = apply_archive(w);
     }
+    reg_undo_copies_unlock(w->server->store);
     if (rc != 0 && !w->is_dry_run) {
         log_warn("agent", "Snapshot restore failed: error=%s", w->e.text);
     }
@@ -642,8 +717,9 @@ static void reply_report(struct api_req *r, const struct restoring *w, struct sl
     if (w->copy.number == 0) {
         json_nil(&j);
     } else {
-        json_emit(&j, "{ID:?,Node:?,Address:?,Path:?,Complete:?}", J(undo_id), J(r->server->node),
-                  J(r->server->address), J(w->copy.path), J_BOOL(w->copy_is_exact));
+        json_emit(&j, "{ID:?,Node:?,Address:?,Path:?,Complete:?,History:?}", J(undo_id),
+                  J(r->server->node), J(r->server->address), J(w->copy.path),
+                  J_BOOL(w->copy_is_exact), J_BOOL(w->copy_has_history));
     }
     report_render(&w->report, &j);
     json_put_u64(&j, "InstancesLeftCritical", w->left_critical);

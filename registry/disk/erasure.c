@@ -2,7 +2,9 @@
  *
  *     T_META "erasure"    u64 index, u64 Raft index of the newest purge
  *     T_META "erased"     u64 index up to which this data file contains no purged data
- *     file "erased-undo"  u64 index up to which the undo copies of restores were deleted
+ *     file "erased-undo"  u64 index up to which the undo copies contain no purged data
+ *
+ * A server deletes its undo copies if the list of purges (purge_list.h) lacks one that it needs.
  *
  * The row "erased" is written only into a rewritten file. It describes that file, and remains true
  * for a copy of it. A state that arrives from a server with an unfinished erasure is therefore
@@ -17,13 +19,15 @@
 
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "base/rand.h"
 #include "registry/core/index.h"
 #include "registry/core/reader_state.h"
 #include "registry/disk/storage_private.h"
 #include "registry/history/history_writer.h"
+#include "registry/history/purge_list.h"
 #include "registry/snapshot/restore_options.h"
+#include "registry/snapshot/snapshot_purge.h"
 
-static const struct slice request_key = {"erasure", 7};
 static const struct slice erased_key = {"erased", 6};
 static const char undo_marker_name[] = "erased-undo";
 
@@ -31,6 +35,12 @@ static struct rd read_erasure_row(struct tx *tx, struct slice key)
 {
     struct slice value;
     return rd_of(tx_get(tx, T_META, key, &value) ? value : SLICE_LIT(""));
+}
+
+static uint64_t read_erasure_index(struct tx *tx, struct slice key)
+{
+    struct rd row = read_erasure_row(tx, key);
+    return rd_u64(&row);
 }
 
 void reg_erasure(struct reg *reg, struct reg_erasure *out)
@@ -42,8 +52,7 @@ void reg_erasure(struct reg *reg, struct reg_erasure *out)
 
 uint64_t reg_purged_index(struct reg_reader *reader)
 {
-    struct rd row = read_erasure_row(reader->tx, request_key);
-    return rd_u64(&row);
+    return read_erasure_index(reader->tx, newest_purge_key);
 }
 
 void erasure_before_commit(struct reg *reg)
@@ -56,7 +65,7 @@ void erasure_before_commit(struct reg *reg)
     buf_put_u64(&reg->scratch, reg->purge_index);
     buf_put_u64(&reg->scratch, reg->state.raft_index);
     stored_must(buf_ok(&reg->scratch) ? 0 : E_NOMEM, "erasure request");
-    tx_put(reg->tx, T_META, request_key, buf_slice(&reg->scratch));
+    tx_put(reg->tx, T_META, newest_purge_key, buf_slice(&reg->scratch));
     /* reg_erase() needs the writer's turn, so it cannot read the tables before the commit. */
     pthread_mutex_lock(&storage->erasure_lock);
     storage->erasure.index = reg->purge_index;
@@ -71,7 +80,7 @@ void erasure_on_new_tables(struct reg *reg)
     struct tx *tx = tx_read_new(reg->tables);
     stored_must(tx != NULL ? 0 : E_NOMEM, "erasure request");
     tx_read_begin(tx);
-    struct rd row = read_erasure_row(tx, request_key);
+    struct rd row = read_erasure_row(tx, newest_purge_key);
     loaded.index = rd_u64(&row);
     loaded.raft_index = rd_u64(&row);
     tx_read_free(tx);
@@ -96,54 +105,115 @@ static bool data_file_is_erased(struct reg *reg, uint64_t index)
         return false;
     }
     tx_read_begin(tx);
-    struct rd row = read_erasure_row(tx, erased_key);
-    const bool erased = rd_u64(&row) >= index;
+    const bool erased = read_erasure_index(tx, erased_key) >= index;
     tx_read_free(tx);
     return erased;
 }
 
-static int delete_snapshots_in(const char *path, struct errmsg *error)
+static void collect_purge(void *purges, struct mvcc_row row, uint64_t index)
 {
+    snapshot_purges_add(purges, row, index);
+}
+
+/* Remove the purged data from the file @path. The file is deleted if it is no complete snapshot, or
+ * if @purges is NULL. */
+static int erase_undo_copy(const struct snapshot_purges *purges,
+                           const char *path,
+                           struct errmsg *error)
+{
+    if (purges != NULL && strcmp(strrchr(path, '.'), ".snap") == 0) {
+        const int rc = snapshot_purge_file(purges, path, error);
+        if (rc != E_CORRUPT && rc != E_UNSUPPORTED) {
+            return rc;
+        }
+    }
+    if (unlink(path) != 0) {
+        return errno == ENOENT ? 0 : file_fail(error, "delete", path);
+    }
+    log_warn("registry", "Deleted the undo copy of a restore because of a purge: path=%s", path);
+    return 0;
+}
+
+static int erase_undo_folder(struct reg *reg,
+                             const struct snapshot_purges *purges,
+                             struct errmsg *error)
+{
+    char path[FILE_PATH_SIZE + sizeof RESTORE_UNDO_FOLDER];
+    reg_restore_undo_dir(reg, path, sizeof path);
     DIR *dir = opendir(path);
     if (dir == NULL) {
         return errno == ENOENT ? 0 : file_fail(error, "list", path);
     }
     int rc = 0;
     for (const struct dirent *entry; rc == 0 && (entry = readdir(dir)) != NULL;) {
-        if (strstr(entry->d_name, ".snap") == NULL) {
-            continue;
-        }
         char file[FILE_PATH_SIZE];
-        rc = file_join(file, path, entry->d_name, error);
-        if (rc != 0) {
-            break;
-        }
-        if (unlink(file) == 0) {
-            log_warn("registry", "Deleted the undo copy of a restore because of a purge: file=%s",
-                     entry->d_name);
-        } else if (errno != ENOENT) {
-            rc = file_fail(error, "delete", file);
+        if (strstr(entry->d_name, ".snap") != NULL) {
+            rc = file_join(file, path, entry->d_name, error);
+            rc = rc == 0 ? erase_undo_copy(purges, file, error) : rc;
         }
     }
     (void)closedir(dir); /* only read */
     return rc == 0 ? file_sync_dir(path, error) : rc;
 }
 
-/* Delete the undo copies once for the purge at @index. Copies of later restores are kept. */
-static int delete_undo_copies(struct reg *reg, uint64_t index, struct errmsg *error)
+static uint64_t load_undo_marker(const struct reg *reg)
 {
-    char path[FILE_PATH_SIZE + sizeof RESTORE_UNDO_FOLDER];
-    char bytes[sizeof index];
+    char bytes[sizeof(uint64_t)];
     size_t size = 0;
-    if (file_load(reg->dir, undo_marker_name, bytes, sizeof bytes, &size, NULL) == 0) {
-        struct rd marker = rd_of(slice_of(bytes, size));
-        if (rd_u64(&marker) == index) {
-            return 0;
-        }
+    const int rc = file_load(reg->dir, undo_marker_name, bytes, sizeof bytes, &size, NULL);
+    struct rd marker = rd_of(slice_of(bytes, rc == 0 ? size : 0));
+    return rd_u64(&marker);
+}
+
+void reg_undo_copies_lock(struct reg *reg)
+{
+    pthread_rwlock_rdlock(&reg->storage->copies_lock);
+}
+
+void reg_undo_copies_unlock(struct reg *reg)
+{
+    pthread_rwlock_unlock(&reg->storage->copies_lock);
+}
+
+bool reg_undo_copies_are_erased(struct reg *reg)
+{
+    struct reg_erasure request;
+    reg_erasure(reg, &request);
+    return load_undo_marker(reg) >= request.index;
+}
+
+/* Apply the purges since the last call to the undo copies. The caller holds copies_lock. */
+static int apply_purges_to_copies(struct reg *reg, struct errmsg *error)
+{
+    struct snapshot_purges purges = {.tx = reg_read_tx_new(reg), .cancel = &reg->storage->leave};
+    if (purges.tx == NULL) {
+        return err_set(error, E_BUSY, "no reader slot is left in the state file");
     }
-    reg_restore_undo_dir(reg, path, sizeof path);
-    const int rc = delete_snapshots_in(path, error);
+    rand_bytes(&purges.seed, sizeof purges.seed);
+    turn_take(&reg->turn); /* the writer publishes a request before it commits it */
+    tx_read_begin(purges.tx);
+    turn_give(&reg->turn);
+    const uint64_t index = read_erasure_index(purges.tx, newest_purge_key);
+    const bool is_complete =
+        purge_list_each(purges.tx, load_undo_marker(reg), collect_purge, &purges);
+    const int rc = erase_undo_folder(reg, is_complete ? &purges : NULL, error);
+    tx_read_free(purges.tx);
+    hash_map_fini(&purges.indexes);
+    char bytes[sizeof index];
     return rc == 0 ? file_store(reg->dir, undo_marker_name, index_value(index, bytes), error) : rc;
+}
+
+static int erase_undo_copies(struct reg *reg, struct errmsg *error)
+{
+    if (reg_undo_copies_are_erased(reg)) {
+        return 0;
+    }
+    if (pthread_rwlock_trywrlock(&reg->storage->copies_lock) != 0) {
+        return err_set(error, E_BUSY, "a restore is using the undo copies");
+    }
+    const int rc = apply_purges_to_copies(reg, error);
+    pthread_rwlock_unlock(&reg->storage->copies_lock);
+    return rc;
 }
 
 /* A purge does not change expired versions, so they must be deleted before the rewrite. */
@@ -199,7 +269,7 @@ int reg_erase(struct reg *reg, struct errmsg *error)
     struct storage_state *storage = reg->storage;
     struct reg_erasure request;
     reg_erasure(reg, &request);
-    int rc = delete_undo_copies(reg, request.index, error);
+    int rc = erase_undo_copies(reg, error);
     if (rc == 0 && !data_file_is_erased(reg, request.index)) {
         rc = rewrite_data_file(reg, request.index, error);
     }

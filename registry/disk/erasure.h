@@ -2,9 +2,9 @@
  *
  * A purge removes values from the tables, but their bytes remain in free pages and unused parts of
  * pages, in the undo file, and in the undo copies of restores. After a purge, each server therefore
- * rewrites its state into a new file and deletes or truncates the other files. One rewrite covers
- * all purges before it. The request is part of the state, so it survives restarts and reaches a
- * server that catches up by a state transfer.
+ * rewrites its state and the affected undo copies into new files, and deletes or truncates the
+ * other files. One rewrite covers all purges before it. The request is part of the state, so it
+ * survives restarts and reaches a server that catches up by a state transfer.
  *
  * The Raft log is not erased here; see raft/erasure.h. */
 #ifndef REGISTRY_DISK_ERASURE_H_
@@ -32,6 +32,13 @@ uint64_t reg_purged_index(struct reg_reader *reader);
  * Returns 0; E_BUSY during a restore or a state transfer; E_NOSPACE if the disk cannot hold a
  * second state file; or another error of compact(). */
 int reg_erase(struct reg *reg, struct errmsg *error);
+
+/* Keep reg_erase() away from the undo copies while a restore reads or saves one. Several restores
+ * can hold the lock. It blocks during a rewrite, so it must not be taken on a serving loop. */
+void reg_undo_copies_lock(struct reg *reg);
+void reg_undo_copies_unlock(struct reg *reg);
+/* Return whether the undo copies are free of the data of all purges so far. It reads the disk. */
+bool reg_undo_copies_are_erased(struct reg *reg);
 
 /* The remaining functions are for registry/ only, and run on the writer thread. */
 

@@ -25,6 +25,7 @@ struct storage_state {
 
     pthread_mutex_t erasure_lock; /* protects the next field; no other lock is taken inside it */
     struct reg_erasure erasure;
+    pthread_rwlock_t copies_lock; /* reg_undo_copies_lock(); taken before all other locks */
 
     atomic_uint_fast64_t durable_index; /* durable.raft_index, for any thread */
     atomic_uint_fast64_t changed;       /* reg_changed() */

@@ -84,6 +84,7 @@ struct storage_state *storage_state_new(const struct reg_options *options)
     s->undo.fd = -1;
     pthread_mutex_init(&s->durable_lock, NULL);
     pthread_mutex_init(&s->erasure_lock, NULL);
+    pthread_rwlock_init(&s->copies_lock, NULL);
     return s;
 }
 
@@ -97,6 +98,7 @@ void storage_state_free(struct storage_state *s)
     tx_read_free(s->pin);
     pthread_mutex_destroy(&s->durable_lock);
     pthread_mutex_destroy(&s->erasure_lock);
+    pthread_rwlock_destroy(&s->copies_lock);
     free(s);
 }
 

@@ -5,6 +5,7 @@
 #include "registry/acl/acl_rows.h"
 #include "registry/core/reader_state.h"
 #include "registry/history/history_writer.h"
+#include "registry/history/purge_list.h"
 #include "registry/kv/session_collect.h"
 #include "registry/query/rows.h"
 #include "registry/routes/route_publish.h"
@@ -15,27 +16,41 @@ enum {
     PURGE_TOKEN_VERSIONS = 10000 /* for each command */
 };
 
-static bool erase_value(const void *arg, const struct mvcc_entry *version, struct buf *out)
+struct slice history_purged_part(enum table table, struct slice record)
 {
     struct reg_kv kv;
-    (void)arg;
-    stored_must(reg_kv_decode(version->value, &kv), "key");
-    const bool was_purged = reg_kv_is_purged(&kv);
-    kv.value = slice_of(NULL, 0);
-    kv.lock_index = REG_PURGED_LOCK_INDEX;
-    reg_kv_encode(out, &kv);
-    return !was_purged;
+    struct reg_acl token;
+    if (table == T_KV) {
+        stored_must(reg_kv_decode(record, &kv), "key");
+        return kv.value;
+    }
+    stored_must(reg_acl_decode(record, &token), "token");
+    return token.description;
 }
 
-static bool erase_description(const void *arg, const struct mvcc_entry *version, struct buf *out)
+bool history_purge_record(enum table table, struct slice record, struct buf *out)
 {
+    struct reg_kv kv;
     struct reg_acl token;
-    (void)arg;
-    stored_must(reg_acl_decode(version->value, &token), "token");
+    if (table == T_KV) {
+        stored_must(reg_kv_decode(record, &kv), "key");
+        const bool was_purged = reg_kv_is_purged(&kv);
+        kv.value = slice_of(NULL, 0);
+        kv.lock_index = REG_PURGED_LOCK_INDEX;
+        reg_kv_encode(out, &kv);
+        return !was_purged;
+    }
+    stored_must(reg_acl_decode(record, &token), "token");
     const bool had_description = token.description.len > 0;
     token.description = slice_of(NULL, 0);
     reg_acl_encode(out, &token);
     return had_description;
+}
+
+static bool erase_version(const void *arg, const struct mvcc_entry *version, struct buf *out)
+{
+    (void)arg;
+    return history_purge_record(version->row.table, version->value, out);
 }
 
 static bool key_was_created_at(const struct mvcc_purge *key, uint64_t index, uint64_t created)
@@ -101,7 +116,7 @@ static struct mvcc_purge purged_row_of(struct tx *tx,
     return (struct mvcc_purge){.tx = tx,
                                .row = {is_token ? T_ACL : T_KV, key_slice(key)},
                                .floor = floor != 0 ? floor : MVCC_PURGE_ALL,
-                               .erase = is_token ? erase_description : erase_value};
+                               .erase = erase_version};
 }
 
 void history_apply_purge(struct reg *reg, const struct reg_history_op *op)
@@ -118,7 +133,7 @@ void history_apply_purge(struct reg *reg, const struct reg_history_op *op)
         range_tombstone_split(reg, T_KV, key_slice(&key));
     }
     if (is_last) {
-        reg->purge_index = reg->state.index;
+        purge_list_add(reg, row.row);
     }
     if (row.floor == MVCC_PURGE_ALL) {
         return;

@@ -9,6 +9,7 @@
 
 #include "registry/history/history.h"
 #include "registry/model.h"
+#include "registry/storage/tables.h"
 
 #define REG_PURGED_LOCK_INDEX UINT64_MAX
 
@@ -34,5 +35,12 @@ struct reg_purge {
  * Returns 0; E_EOF if the purge is complete; or E_BUSY if the row awaits a garbage collection that
  * a purge cannot perform. */
 int reg_purge_next(struct reg_reader *reader, struct reg_purge *purge, uint8_t features);
+
+/* The remaining functions are for registry/ only. @record is a valid row of T_KV or T_ACL. */
+
+/* Return the part of @record that a purge erases: a key's value, or a token's description. */
+struct slice history_purged_part(enum table table, struct slice record);
+/* Append @record without that part to @out. Returns false if it was erased already. */
+bool history_purge_record(enum table table, struct slice record, struct buf *out);
 
 #endif

@@ -173,6 +173,11 @@ bool reg_snapshot_with_past(struct reg_snapshot *s)
     return s->past;
 }
 
+void reg_snapshot_without_past(struct reg_snapshot *s)
+{
+    s->past = false;
+}
+
 uint64_t reg_snapshot_index(const struct reg_snapshot *s)
 {
     return s->state.index;

@@ -24,6 +24,7 @@ void reg_snapshot_close(struct reg_snapshot *s); /* NULL is fine */
 /* Let the past be in it, too (history.h). Before reg_snapshot_put(). False: nothing is remembered
  * here, and it stays as it was. */
 bool reg_snapshot_with_past(struct reg_snapshot *s);
+void reg_snapshot_without_past(struct reg_snapshot *s); /* reverses that */
 /* The registry index that it is of. */
 uint64_t reg_snapshot_index(const struct reg_snapshot *s);
 /* Write it as an archive. E_TOOBIG: a row is larger than an archive can hold; E_NOMEM; or what the

@@ -72,16 +72,21 @@ static bool row_stays(void *arg, enum table t, struct slice key, struct slice va
            (reg_kv_decode(value, &e) == 0 && !dead_session_find(w->tx, e.session, &s, &g));
 }
 
+void snapshot_version_encode(struct buf *out, const struct mvcc_version *v)
+{
+    buf_put_u8(out, (uint8_t)v->table);
+    buf_put_u64(out, v->number);
+    buf_put_u8(out, v->existed);
+    buf_put_bytes(out, v->key);
+    buf_add_slice(out, v->value);
+}
+
 static bool tell_version(void *arg, const struct mvcc_version *v)
 {
     struct telling *w = arg;
     char p[NUMBER_KEY];
     buf_reset(&w->value);
-    buf_put_u8(&w->value, (uint8_t)v->table);
-    buf_put_u64(&w->value, v->number);
-    buf_put_u8(&w->value, v->existed);
-    buf_put_bytes(&w->value, v->key);
-    buf_add_slice(&w->value, v->value);
+    snapshot_version_encode(&w->value, v);
     stored_must(buf_ok(&w->value) ? 0 : E_NOMEM, "history");
     w->over = !w->each(w->arg, w->pos, number_key(p, ++w->rows), buf_slice(&w->value));
     return !w->over;
@@ -127,7 +132,7 @@ void snapshot_each_past(struct tx *tx,
 
 /* ---- what may come back ---- */
 
-static bool version_decode(struct slice value, struct mvcc_version *v)
+bool snapshot_version_decode(struct slice value, struct mvcc_version *v)
 {
     struct rd in = rd_of(value);
     const uint8_t table = rd_u8(&in);
@@ -143,7 +148,7 @@ static bool version_decode(struct slice value, struct mvcc_version *v)
 bool reg_snapshot_was(struct slice row, struct reg_snapshot_was *out)
 {
     struct mvcc_version v;
-    const bool was = version_decode(row, &v) && v.existed;
+    const bool was = snapshot_version_decode(row, &v) && v.existed;
     *out = (struct reg_snapshot_was){was ? table_name(v.table) : NULL, v.value, v.number};
     return was;
 }
@@ -224,7 +229,7 @@ bool snapshot_past_good(enum table t, struct slice key, struct slice value)
     struct mvcc_version v;
     uint64_t index;
     int64_t ms;
-    return t == T_VERSIONS ? version_decode(value, &v) && (!v.existed || version_good(&v))
+    return t == T_VERSIONS ? snapshot_version_decode(value, &v) && (!v.existed || version_good(&v))
                            : floor_decode(key, value, &index, &ms) ||
                                  mvcc_journal_is_valid(key, value, INT64_MAX);
 }
@@ -241,7 +246,7 @@ void restore_put_past(struct reg *r,
     struct mvcc_version was;
     uint64_t index;
     int64_t ms;
-    if (t == T_VERSIONS && version_decode(v, &was) && was.number > 0 &&
+    if (t == T_VERSIONS && snapshot_version_decode(v, &was) && was.number > 0 &&
         was.number <= h->index + 1) {
         mvcc_put_version(r->tx, g, &was);
     } else if (t == T_JOURNAL &&

@@ -22,6 +22,9 @@ void snapshot_each_past(struct tx *tx,
                         unsigned pos,
                         bool (*each)(void *arg, unsigned pos, struct slice key, struct slice value),
                         void *arg);
+/* Encode and decode the value of a row of "past". The decoder returns false if it is malformed. */
+void snapshot_version_encode(struct buf *out, const struct mvcc_version *v);
+bool snapshot_version_decode(struct slice value, struct mvcc_version *v);
 /* Can readers do with the row? Pure. */
 bool snapshot_past_good(enum table t, struct slice key, struct slice value);
 

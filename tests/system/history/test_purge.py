@@ -2,6 +2,7 @@
 
 import base64
 import contextlib
+import gzip
 import itertools
 import json
 import os
@@ -293,22 +294,82 @@ def test_routes_of_a_key_leave_history(server, secret):
     assert files_with([node], secret) == []
 
 
-def test_only_undo_copies_from_before_a_purge_are_deleted(server, secret, tmp_path):
-    node = server()
-    snapshot, copies = str(tmp_path / "empty.snap"), node.data_dir / "pre-restore"
-    node.output("snapshot", "save", snapshot)
-    node.put("/v1/kv/password", secret)
-    node.output("snapshot", "restore", snapshot)
-    assert len(list(copies.iterdir())) == 1
-    path = start_purge(node, "password")
-    wait_erased(node, path)
-    assert list(copies.iterdir()) == [] and files_with([node], secret) == []
+def restore(node, archive):
+    """Restore a snapshot, and return the ID of the undo copy."""
+    return node.put("/v1/snapshot?report", archive)["Undo"]["ID"]
 
-    node.output("snapshot", "restore", snapshot)
+
+def undo_copies(node):
+    """Return the uncompressed content of all undo copies."""
+    paths = (node.data_dir / "pre-restore").iterdir()
+    return b"".join(gzip.decompress(path.read_bytes()) for path in paths)
+
+
+@pytest.mark.parametrize("query", ["", "?history"], ids=["plain copy", "copy with history"])
+def test_purge_removes_only_its_data_from_undo_copies(server, secret, query):
+    node = server(acl=True)
+    archive, long_key = node.request("GET", f"/v1/snapshot{query}").body, "long/" + "k" * 600
+    token = node.put("/v1/acl/token", {"Description": secret})
+    put(node, "routes/web/main", f"/{secret}")
+    put(node, "routes/web/invalid", f"/path {secret}=1")
+    first = put(node, "password", f"first {secret}")
+    for key, value in (("password", secret), (long_key, secret), ("ledger", "today")):
+        put(node, key, value)
+    undo = restore(node, archive)
+    assert secret.encode() in undo_copies(node)
+
+    keys = ["password", long_key, "routes/web/main", "routes/web/invalid"]
+    node.output("kv", "purge", "-allow-missing", *keys)
+    node.delete(f"/v1/x/who/{token['AccessorID']}")
+    assert secret.encode() not in undo_copies(node) and files_with([node], secret) == []
+
     node.restart()
-    wait_erased(node, path)
-    assert len(list(copies.iterdir())) == 1
-    assert len(node.wait_logged("Rewrote the state file")) == 1
+    node.put(f"/v1/snapshot?undo={undo}")
+    assert node.get("/v1/kv/?keys") == ["ledger"]
+    assert node.request("GET", f"/v1/kv/password?at={first}").status == 410
+    assert files_with([node], secret) == []
+
+
+def test_undo_directly_after_a_purge_omits_the_key(server, secret):
+    node = server()
+    archive = node.request("GET", "/v1/snapshot").body
+    put(node, "password", secret)
+    put(node, "ledger", "today")
+    undo = restore(node, archive)
+    start_purge(node, "password")
+    node.put(f"/v1/snapshot?undo={undo}")
+    assert node.get("/v1/kv/?keys") == ["ledger"]
+
+
+def test_undo_copy_keeps_current_and_later_values(server):
+    node = server()
+    put(node, "kept", "current")
+    archive = node.request("GET", "/v1/snapshot").body
+    node.output("kv", "purge", "-allow-missing", "reused")
+    put(node, "reused", "later")
+    undo = restore(node, archive)
+    index = node.delete("/v1/x/kv-history/kept")["Erasure"]["Index"]
+    wait_erased(node, f"/v1/x/erasure/{index}")
+    node.put(f"/v1/snapshot?undo={undo}")
+    assert node.output("kv", "get", "-recurse") == "kept:current\nreused:later\n"
+
+
+def test_server_that_missed_a_purge_keeps_its_undo_copy(cluster, secret):
+    nodes = cluster()
+    leader, absent = nodes.leader(), nodes.followers()[0]
+    archive = leader.request("GET", "/v1/snapshot").body
+    put(leader, "password", secret)
+    put(leader, "ledger", "today")
+    undo = restore(absent, archive)
+    absent.kill()
+    start_purge(leader, "password")
+    path = start_purge(leader, "other")
+    until("the leader's erasure", lambda: files_with([leader], secret) == [])
+    absent.start()
+    wait_erased(leader, path)
+    assert secret.encode() not in undo_copies(absent)
+    absent.put(f"/v1/snapshot?undo={undo}")
+    assert leader.get("/v1/kv/?keys&consistent") == ["ledger"]
 
 
 def test_purged_version_differs_from_an_empty_value(server, secret, tmp_path):

@@ -316,13 +316,28 @@ def test_history_continues_across_a_small_restore(server):
     node.put("/v1/kv/added", "today")
     at = f"at={node.get('/v1/kv/added')[0]['ModifyIndex']}"
     routes = node.get("/v1/routes")
-    restore(node, archive)
+    assert not restore(node, archive)["Undo"]["History"]
     node.put("/v1/kv/unrelated")
     after = f"&at={node.get('/v1/kv/unrelated')[0]['ModifyIndex']}"
     node.put("/v1/kv/changed", "tomorrow")
     assert [value(node, key, f"&{at}") for key in ("changed", "added")] == ["today", "today"]
     assert [value(node, key, after) for key in ("changed", "added")] == ["saved", 404]
     assert node.get(f"/v1/routes?{at}") == routes != node.get("/v1/routes")
+
+
+@pytest.mark.parametrize(("query", "size"), [("", 500_000), ("?history", 1)])
+def test_replaced_history_returns_with_the_undo(server, query, size):
+    node = server()
+    archive = save(node, query)
+    node.put("/v1/kv/changed", "first")
+    at = f"&at={node.get('/v1/kv/changed')[0]['ModifyIndex']}"
+    node.put("/v1/kv/changed", "second")
+    for number in range(20):  # over 8 MiB make a restore large
+        node.put(f"/v1/kv/filler/{number}", "x" * size)
+    undo = restore(node, archive)["Undo"]
+    assert undo["History"] and value(node, "changed", at) != "first"
+    restore(node, None, f"&undo={undo['ID']}")
+    assert [value(node, "changed"), value(node, "changed", at)] == ["second", "first"]
 
 
 @pytest.mark.parametrize("reused", [False, True])
