@@ -243,7 +243,7 @@ def test_reader_sees_versions_without_earlier_values(acl_ui, browser):
     acl_ui.server.put("/v1/kv/secret", "leaked")
     acl_ui.server.put("/v1/kv/secret", "rotated")
     acl_ui.log_in(acl_ui.server.create_token('key_prefix "" { policy = "read" }'))
-    open_key(acl_ui, "secret", "rotated")
+    acl_ui.navigate("#/keys/secret", "History")
     select_version(acl_ui, 2)
     acl_ui.wait_text("Earlier values need write permission", ".compare")
     assert "leaked" not in browser.text() and "deleted" not in browser.text(".history")
