@@ -372,6 +372,25 @@ def test_server_that_missed_a_purge_keeps_its_undo_copy(cluster, secret):
     assert leader.get("/v1/kv/?keys&consistent") == ["ledger"]
 
 
+def test_purge_before_the_finalization_deletes_undo_copies(server, previous_binary, secret):
+    node = server(start=False)
+    current, node.binary = node.binary, str(previous_binary)
+    node.start()
+    archive = node.request("GET", "/v1/snapshot").body
+    put(node, "password", secret)
+    restore(node, archive)
+    node.binary = current
+    node.restart()
+    wait_erased(node, start_purge(node, "password"))
+    assert undo_copies(node) == b""
+
+    node.output("operator", "upgrade", "finalize")
+    put(node, "ledger", "today")
+    restore(node, archive)
+    wait_erased(node, start_purge(node, "other"))
+    assert b"today" in undo_copies(node)
+
+
 def test_purged_version_differs_from_an_empty_value(server, secret, tmp_path):
     node = server()
     node.put("/v1/kv/app/empty", "")
