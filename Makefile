@@ -146,6 +146,8 @@ endef
 %/test_api_evicted_lookup: WRAP := -Wl,--wrap=reg_cache_contains,--wrap=forward_start
 %/test_api_heartbeat_reads: WRAP := -Wl,--wrap=mdb_get,--wrap=mdb_cursor_get
 %/test_api_id_race: WRAP := -Wl,--wrap=reg_read_end
+%/test_client_failover: WRAP := -Wl,--wrap=clock_mono_ms,--wrap=tcp_progress_has_stalled \
+	-Wl,--wrap=poll,--wrap=__poll_chk
 %/test_client_memory: WRAP := -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strdup
 $(eval $(call variant,obj,$(CC),-O2 -D_FORTIFY_SOURCE=2))
 # Without optimization, gcc takes a third of the time, and lacks the value ranges for one warning.
