@@ -556,8 +556,6 @@ void replay_shown(struct repl *repl);
 
 /* A new directory that expects no other server becomes a cluster. 0 or the library's error. */
 int begin_alone(struct repl *repl);
-/* Logs how long a server without data waits for its join addresses, if the wait is limited. */
-void begin_log_join_wait(const struct repl *repl);
 /* Without a log: agree with the others on a first configuration, or go on waiting. */
 void begin_form_cluster(struct repl *repl);
 /* With a log but no leader: hand the configuration to its members that have no log yet, now and

@@ -358,7 +358,6 @@ static int core_start_raft(struct repl *repl)
         };
         unsigned expect = repl->options.expect;
         log_info("raft", "%s: expect=%u", waits[expect < 2 ? expect : 2], expect);
-        begin_log_join_wait(repl);
         return 0;
     }
     int rc = core_run(repl);

@@ -49,10 +49,9 @@ struct repl_options {
     /* The cluster. A new directory becomes a cluster of one when `expect` is 1; a cluster of
      * `expect` servers together with as many that expect the same; with 0 it waits to be taken into
      * one that exists. With 1 and addresses to join it asks there first, at all of them, unless it
-     * `founds` the cluster. Unless it is `strict`, it waits only a limited time for them. */
+     * `founds` the cluster. */
     uint32_t expect;
     bool founds;
-    bool strict;
     bool alone;         /* no network at all (tests): expect must be 1 */
     const char *bind;   /* IP to listen on */
     uint16_t port;      /* 8300 */

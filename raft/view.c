@@ -430,6 +430,7 @@ static unsigned view_list_waiting(const struct repl *repl,
         const bool is_excluded =
             peer->state == PEER_ALIVE && admission_excludes(repl, peer->raft_id);
         const struct reg_server *server = view_server_of(repl, view, peer);
+        const uint64_t id = server != NULL ? server->raft_id : peer->raft_id;
         const bool is_displaced = view_find_occupant(repl, peer->raft_id, peer->address) != NULL;
         out[n++] = (struct waiting_server){
             .name = !peer->has_hello && server != NULL ? server->stored_name : peer->hello.name,
@@ -441,9 +442,10 @@ static unsigned view_list_waiting(const struct repl *repl,
             .is_rejected = peer->state != PEER_ALIVE && peer->is_rejected && !is_displaced,
             .displaces = view_displaces_voter(repl, view, peer),
             .has_diverged = is_excluded,
+            .is_awaited = voting_copy_awaits(repl, id),
             .no_inbound = peer->one_way,
             .no_outbound = !peer->connected,
-            .voter = view_is_voter(repl, server != NULL ? server->raft_id : peer->raft_id),
+            .voter = view_is_voter(repl, id),
             .member = peer->has_hello && !identity_is_none(peer->hello.cluster),
             .expect = peer->hello.expect,
             .empty = peer->state == PEER_ALIVE && peer->has_status && peer->status.pristine,
@@ -452,9 +454,10 @@ static unsigned view_list_waiting(const struct repl *repl,
     return n;
 }
 
-static void view_describe_waiting(struct repl *repl,
-                                  const struct reg_cluster_view *view,
-                                  struct buf *text)
+/* Appends waiting_tell() to @text, and returns waiting_summary(). */
+static const char *view_describe_waiting(struct repl *repl,
+                                         const struct reg_cluster_view *view,
+                                         struct buf *text)
 {
     struct waiting_server servers[PEERS_MAX];
     uint64_t voters[FOLLOWERS_MAX];
@@ -474,6 +477,7 @@ static void view_describe_waiting(struct repl *repl,
                                     .servers = servers,
                                     .n = view_list_waiting(repl, view, servers)};
     waiting_tell(text, &waiting);
+    return waiting_summary(&waiting);
 }
 
 /* Returns the value of @key in the log line @text, or an empty slice. */
@@ -496,7 +500,10 @@ static void view_explain_no_leader(struct repl *repl, struct reg_cluster_view *v
         return;
     }
     struct buf text = BUF_INIT;
-    view_describe_waiting(repl, view, &text);
+    const char *summary = view_describe_waiting(repl, view, &text);
+    if (summary != NULL && strcmp(view->not_ready, problem->cause) == 0) {
+        (void)snprintf(view->not_ready, REG_WHY, "No cluster leader. %s", summary); /* it fits */
+    }
     buf_add_char(&text, '\0');
     if (buf_ok(&text)) { /* both texts may be truncated */
         const struct slice goal = view_find_value(text.p, " waiting_for=\"");
@@ -521,7 +528,7 @@ void view_tell_waiting(struct repl *repl)
     }
     repl->waiting_ms = now + WAITING_MS;
     struct buf text = BUF_INIT;
-    view_describe_waiting(repl, &repl->view, &text);
+    (void)view_describe_waiting(repl, &repl->view, &text); /* the log has the full text */
     if (buf_ok(&text)) {
         log_warn("raft", "No cluster leader, writes are unavailable: %.*s", (int)text.len, text.p);
     }

@@ -108,6 +108,7 @@ static const char *unused_role_reason(const struct config *c, const char *path)
          "Rollcall has no gRPC API; to serve xDS to gRPC clients, replace it with ports.xds"},
         {true, "ports.grpc_tls",
          "Rollcall has no gRPC API; to serve xDS to gRPC clients, replace it with ports.xds_tls"},
+        {true, "bootstrap_strict", "an empty server always waits for its join addresses"},
         {true, "ui_dir ui_config.dir", "Rollcall does not serve custom pages"},
         {true, "autopilot.*_tag autopilot.disable_upgrade_migration",
          "it belongs to Consul Enterprise"},
@@ -115,7 +116,7 @@ static const char *unused_role_reason(const struct config *c, const char *path)
         {true, "service.connect.sidecar_service", "Rollcall has no service mesh"},
         {true, "service.check.token", "a check is registered with the token of its service"},
         {!c->server,
-         "bootstrap_strict non_voting_server read_replica leave_after_terminate "
+         "non_voting_server read_replica leave_after_terminate "
          "agent_failure_timeout gossip_lan.* allow_unauthenticated_peers serf_*_allowed_cidrs "
          "dead_server_timeout reconnect_timeout accept_client_agents autopilot.* upgrade.* "
          "*raft_* history.* snapshot_agent.* *_join_wan route_fallback.* route_imports "
@@ -165,8 +166,6 @@ static const char *unused_feature_reason(const struct config *c, const char *pat
          "registration_scope is node"},
         {!c->audit, "audit.*", "audit.enabled is false"},
         {unused_is_empty(c->audit_log.path), "audit.mode audit.rotate_*", "audit.path is not set"},
-        {c->expect != 1 || c->founds, "bootstrap_strict",
-         "it applies only with bootstrap_expect = 1 and without bootstrap"},
         {!c->auto_encrypt_tls, "auto_encrypt.*_san", "auto_encrypt.tls is false"},
         {c->port_serf_wan < 0, "*_join_wan route_fallback.*", "ports.serf_wan is disabled"},
         {c->fallback_datacenters.n == 0, "route_fallback.services",

@@ -38,7 +38,6 @@ struct repl_options daemon_repl_options(const struct daemon *d)
         .hold_ms = (unsigned)(c->rpc_hold_ns / 1000000),
         .expect = c->expect,
         .founds = c->founds,
-        .strict = c->bootstrap_strict,
         .alone = c->port_server < 0,
         .bind = d->id->bind,
         .port = daemon_port(c->port_server),

@@ -25,7 +25,7 @@
     X("bootstrap-expect", "bootstrap_expect", NOTE, "number",                                      \
       "Number of servers to wait for before bootstrapping the cluster.")                           \
     X("bootstrap-strict", "bootstrap_strict", NOTE_BOOL, NULL,                                     \
-      "With -bootstrap-expect=1, bootstrap only after every join address has responded.")          \
+      "Accepted for compatibility; has no effect.")                                                \
     X("check_output_max_size", "check_output_max_size", NOTE, "bytes",                             \
       "Maximum size of the stored output of a check.")                                             \
     X("client", "client_addr", NOTE, "address",                                                    \

@@ -196,8 +196,8 @@ static int invite_write(struct cli_call *call,
     if (is_server && v->site.config->expect == 1) {
         (void)cli_error(
             "Warning: this server has bootstrap_expect 1, so it can create a second cluster if it "
-            "loses its data. After the new server has joined, remove bootstrap_expect and "
-            "bootstrap_strict here, and add the new address to retry_join.");
+            "loses its data. After the new server has joined, remove bootstrap_expect here, and "
+            "add the new address to retry_join.");
     }
     return cli_println(
         "%s %s\n%s\n\n"

@@ -60,10 +60,11 @@ bool setup_bootstrap_add_steps(struct cli_call *call,
         return cli_fail("The configuration in %s is invalid: %s", directory, e.text);
     }
     if (expect > 0 && !identity->bootstraps) {
-        buf_add_str(&call->out,
-                    "The kept configuration lets this server create a new cluster if it has no "
-                    "data. So that it only joins,\nremove bootstrap_expect and bootstrap_strict "
-                    "from " SETUP_SERVER_CONFIG " before you start it.\n\n");
+        buf_add_str(
+            &call->out,
+            "The kept configuration lets this server create a new cluster if it has no "
+            "data. So that it only joins,\nremove bootstrap_expect from " SETUP_SERVER_CONFIG
+            " before you start it.\n\n");
     } else if (expect == 1) {
         buf_add_str(
             &call->out,

@@ -57,9 +57,6 @@ static void setup_config_add_server(struct cli_call *call,
     if (identity->bootstraps) {
         setup_config_merge(root, json_pack("{s:i}", "bootstrap_expect", servers));
     }
-    if (identity->bootstraps && servers == 1) {
-        setup_config_merge(root, json_pack("{s:b}", "bootstrap_strict", true));
-    }
     const char *clients = strcmp(identity->bind, "127.0.0.1") == 0
                               ? identity->bind
                               : cli_sprintf(call, "127.0.0.1 %s", identity->bind);

@@ -1,17 +1,23 @@
-/* `lineage` has the encoded lineage and its CRC-32C. `diverged` has one line of text. */
+/* `lineage` has the encoded lineage and its CRC-32C. `diverged` has one line of text. `original`
+ * has its own inode number and birth time, which no copy of it has. */
 #include "raft/admission/files.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/hash.h"
 #include "base/log/log.h"
 #include "raft/log/file.h"
+#include "registry/storage/files.h"
 
 static const char LINEAGE_NAME[] = "lineage";
 static const char DIVERGED_NAME[] = "diverged";
+static const char ORIGINAL_NAME[] = "original";
 
 void lineage_file_load(const char *dir, struct lineage *lineage)
 {
@@ -63,15 +69,15 @@ void diverged_file_store(const char *dir, const char *cause)
     (void)files_store(dir, DIVERGED_NAME, &content); /* the next start compares again */
 }
 
-static const char *diverged_path(const char *dir, char path[PATH_MAX])
+static const char *files_path(const char *dir, const char *name, char path[PATH_MAX])
 {
-    return snprintf(path, PATH_MAX, "%s/%s", dir, DIVERGED_NAME) < PATH_MAX ? path : "";
+    return snprintf(path, PATH_MAX, "%s/%s", dir, name) < PATH_MAX ? path : "";
 }
 
 int diverged_file_check(const char *dir, struct errmsg *e)
 {
     char path[PATH_MAX];
-    if (access(diverged_path(dir, path), F_OK) != 0) {
+    if (access(files_path(dir, DIVERGED_NAME, path), F_OK) != 0) {
         return 0;
     }
     return err_set(
@@ -86,5 +92,39 @@ int diverged_file_check(const char *dir, struct errmsg *e)
 void diverged_file_remove(const char *dir)
 {
     char path[PATH_MAX];
-    (void)unlink(diverged_path(dir, path)); /* if it remains, the next start names it */
+    (void)unlink(files_path(dir, DIVERGED_NAME, path)); /* if it remains, the next start names it */
+}
+
+bool original_file_shows_copy(const char *dir)
+{
+    char path[PATH_MAX];
+    struct file_id actual;
+    struct file_id stored;
+    size_t size = 0;
+    if (file_identify(files_path(dir, ORIGINAL_NAME, path), &actual, NULL) != 0) {
+        return false;
+    }
+    return file_load(dir, ORIGINAL_NAME, (char *)&stored, sizeof stored, &size, NULL) != 0 ||
+           size != sizeof stored || stored.inode != actual.inode ||
+           stored.born_ns != actual.born_ns;
+}
+
+/* The rename is not synced. After a crash, the earlier file can only make the server wait again. */
+void original_file_store(const char *dir, bool is_copy)
+{
+    char path[PATH_MAX];
+    char temporary[PATH_MAX];
+    struct file_id id = {0};
+    const int fd = open(files_path(dir, "original.tmp", temporary),
+                        O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    const bool is_stored = fd >= 0 && (is_copy || file_identify(temporary, &id, NULL) == 0) &&
+                           write(fd, &id, sizeof id) == (ssize_t)sizeof id && fsync(fd) == 0 &&
+                           rename(temporary, files_path(dir, ORIGINAL_NAME, path)) == 0;
+    if (!is_stored) {
+        log_warn("raft", "Cannot write a file: path=%s/%s error=\"%s\"", dir, ORIGINAL_NAME,
+                 strerror(errno));
+    }
+    if (fd >= 0) {
+        (void)close(fd); /* fsync() has reported any error */
+    }
 }

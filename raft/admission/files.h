@@ -1,5 +1,6 @@
 /* The files of admission in the Raft directory: `lineage` describes the entries that the log no
- * longer has, and `diverged` keeps a diverged server from starting. One thread at a time. */
+ * longer has, `diverged` keeps a diverged server from starting, and `original` distinguishes the
+ * directory from a copy of it. One thread at a time. */
 #ifndef RAFT_ADMISSION_FILES_H_
 #define RAFT_ADMISSION_FILES_H_
 
@@ -17,5 +18,12 @@ void diverged_file_store(const char *dir, const char *cause);
 int diverged_file_check(const char *dir, struct errmsg *e);
 /* Removes the marker, if it exists. */
 void diverged_file_remove(const char *dir);
+
+/* Returns true if the directory was copied, or was stored as a copy. Without the file, it returns
+ * false. */
+bool original_file_shows_copy(const char *dir);
+/* Replaces the file, so that only the present directory can be the original. With @is_copy, it
+ * stays a copy until a later call. A failure is logged. */
+void original_file_store(const char *dir, bool is_copy);
 
 #endif

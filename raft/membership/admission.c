@@ -139,7 +139,9 @@ void admission_init(struct repl *repl)
     admission->saved = lineage_last_term(&admission->base);
     lineage_resume(&admission->base, &repl->io.entries, snapshot, applied);
     admission->own.commit = applied.index;
+    (void)report_update(&admission->own, &admission->base, &repl->io.entries, 0, 0);
     admission->is_outdated = true;
+    voting_init(repl);
     admission->transport.send = admission_send;
     admission->metric = metrics_declare(&(struct metric_spec){
         .kind = METRIC_COUNTER,
@@ -286,6 +288,7 @@ void admission_step(struct repl *repl)
         repl->admission.step_ms = now_ms + CORE_BEAT_MS;
         repl->admission.running_ms += repl->running ? CORE_BEAT_MS : 0;
         admission_age_reports(repl, now_ms);
+        voting_step(repl);
         divergence_check(repl);
     }
 }

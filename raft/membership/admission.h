@@ -37,6 +37,7 @@ struct admission {
     uint64_t dispute_id;         /* a server that serves different data, or 0 */
     bool has_conflict;           /* a reachable server has a different history */
     bool has_state_dispute;      /* a reachable server has a different state hash */
+    bool is_copy;                /* its files were copied, and it has not caught up since */
     bool abstains;
     unsigned metric;
 };
@@ -66,6 +67,12 @@ void admission_on_transfer(struct repl *repl, uint64_t from, uint64_t index, uin
 
 /* ---- voting.c ---- */
 
+/* Finds out whether this server's files were copied. Call it after the report is updated. */
+void voting_init(struct repl *repl);
+/* Ends the wait of a copy when it has caught up with a leader. */
+void voting_step(struct repl *repl);
+/* Returns true if this server is a copy, and withholds its vote because of the server @id. */
+bool voting_copy_awaits(const struct repl *repl, uint64_t id);
 /* Withholds a vote for a candidate that lacks newer data. Returns true if libraft may receive
  * @message. */
 bool voting_accepts(struct repl *repl, struct raft_message *message);

@@ -10,8 +10,6 @@
 
 enum {
     FORM_MS = 300,
-    ABSENT_MS = 5000,       /* the wait for join addresses that refuse connections */
-    UNREACHABLE_MS = 20000, /* the wait for join addresses that cannot be reached */
     ALONE_MS = 3000 /* after all who are to be asked have answered: other servers may begin now,
                      * too, and a name may not lead to them yet */
 };
@@ -170,16 +168,9 @@ void begin_offer_configuration(struct repl *repl)
     buf_fini(&body);
 }
 
-/* Returns whether no join address has had an outcome after @worst for @wait_ms. */
-static bool begin_has_waited(struct repl *repl, enum peers_outcome worst, uint64_t wait_ms)
-{
-    const uint64_t since = peers_asked_all(repl->peers, worst);
-    return since != 0 && core_now_ms(repl) >= since + wait_ms;
-}
-
 /* Returns whether the join addresses have had time to reveal an existing cluster. Several servers
- * ask each address once. A single server waits, because an address that does not respond may belong
- * to a stopped server with data. A strict server waits without a limit. */
+ * ask each address once. A single server waits without a limit, because an address that does not
+ * respond may belong to a stopped server with data. */
 static bool begin_has_asked(struct repl *repl, const struct forming *forming)
 {
     if (repl->options.expect != 1) {
@@ -187,21 +178,8 @@ static bool begin_has_asked(struct repl *repl, const struct forming *forming)
         *found_ms = forming->n == 0 ? 0 : *found_ms != 0 ? *found_ms : core_now_ms(repl);
         return *found_ms != 0 && peers_asked_since(repl->peers, *found_ms);
     }
-    if (begin_has_waited(repl, PEERS_RESPONDED, forming->n > 1 ? 0 : ALONE_MS)) {
-        return true;
-    }
-    return !repl->options.strict && (begin_has_waited(repl, PEERS_ABSENT, ABSENT_MS) ||
-                                     begin_has_waited(repl, PEERS_UNREACHABLE, UNREACHABLE_MS));
-}
-
-void begin_log_join_wait(const struct repl *repl)
-{
-    if (repl->options.expect == 1 && !repl->options.strict) {
-        log_info("raft",
-                 "This server bootstraps a new cluster if its join addresses refuse connections "
-                 "for %u s or are unreachable for %u s. Set bootstrap_strict to prevent this",
-                 (unsigned)ABSENT_MS / 1000, (unsigned)UNREACHABLE_MS / 1000);
-    }
+    const uint64_t since_ms = peers_asked_all(repl->peers, PEERS_RESPONDED);
+    return since_ms != 0 && core_now_ms(repl) >= since_ms + (forming->n > 1 ? 0 : ALONE_MS);
 }
 
 /* The members have announced a configuration that is not valid. Bootstrap waits until an operator

@@ -4,23 +4,31 @@
 
 #include "base/log/log.h"
 #include "raft/admission/election.h"
+#include "raft/admission/files.h"
 #include "raft/core.h"
+#include "registry/disk/disk.h"
 #include "registry/feature.h"
 
 enum { LOG_INTERVAL_MS = 60000 };
 
-/* Returns true if a voter may be running, but has not described its history yet. */
-static bool voting_has_unheard_voter(const struct repl *repl)
+/* Returns true if the server @id has not described its history, and a vote must wait for that. A
+ * copy may lack writes that only a stopped server has, so it also waits for such a server. */
+static bool voting_is_unheard(const struct repl *repl, uint64_t id)
+{
+    const struct peer *peer = peers_find(repl->peers, id);
+    const bool is_exempt =
+        peer != NULL && ((peer->refuses && !repl->admission.is_copy) ||
+                         (peer->has_hello && peer->hello.rules < FEATURE_ADMISSION));
+    return id != repl->options.id && !is_exempt && admission_report(repl, peer) == NULL;
+}
+
+/* Returns true if the voter @id is unheard. An @id of 0 stands for any voter. */
+static bool voting_has_unheard_voter(const struct repl *repl, uint64_t id)
 {
     uint64_t voters[FOLLOWERS_MAX];
     const unsigned n = core_voters(repl, voters);
     for (unsigned i = 0; i < n; i++) {
-        const struct peer *peer = peers_find(repl->peers, voters[i]);
-        const bool sends_no_report =
-            peer != NULL &&
-            (peer->refuses || (peer->has_hello && peer->hello.rules < FEATURE_ADMISSION));
-        if (voters[i] != repl->options.id && !sends_no_report &&
-            admission_report(repl, peer) == NULL) {
+        if ((id == 0 || id == voters[i]) && voting_is_unheard(repl, voters[i])) {
             return true;
         }
     }
@@ -45,8 +53,9 @@ static enum election_obstacle voting_judge(const struct repl *repl,
         .own = &admission->own,
         .others = reports,
         .n = n,
-        .is_starting = admission->quorum_ms == 0 && admission->running_ms < starting_ms,
-        .has_unheard_voter = voting_has_unheard_voter(repl)};
+        .is_starting = admission->is_copy ||
+                       (admission->quorum_ms == 0 && admission->running_ms < starting_ms),
+        .has_unheard_voter = voting_has_unheard_voter(repl, 0)};
     const struct election_verdict verdict = election_judge(&view, candidate);
     *newest = NULL;
     for (unsigned i = 0; verdict.newest != NULL && (peer = peers_at(repl->peers, i)) != NULL; i++) {
@@ -61,6 +70,37 @@ static const struct peer *voting_find_newer(const struct repl *repl)
     const struct peer *newest;
     const struct election_candidate own = {.last = election_last_entry(&repl->admission.own)};
     return voting_judge(repl, own, &newest) == ELECTION_LACKS_COMMITTED ? newest : NULL;
+}
+
+void voting_init(struct repl *repl)
+{
+    const struct entrymap_term last = lineage_last_term(&repl->admission.own.lineage);
+    const bool is_recovered = last.id == TERM_ID_CONFIGURATION && lineage_epoch(last.term) > 0;
+    repl->admission.is_copy =
+        !repl->options.alone && !is_recovered &&
+        (reg_is_copy(repl->options.store) || original_file_shows_copy(repl->dir));
+    original_file_store(repl->dir, repl->admission.is_copy);
+}
+
+void voting_step(struct repl *repl)
+{
+    struct admission *admission = &repl->admission;
+    if (admission->is_copy && admission->quorum_ms != 0 && voting_find_newer(repl) == NULL) {
+        admission->is_copy = false;
+        original_file_store(repl->dir, false);
+        log_info("raft", "This server's copied files are up to date");
+    }
+}
+
+bool voting_copy_awaits(const struct repl *repl, uint64_t id)
+{
+    const struct peer *newest;
+    const struct election_candidate own = {.last = election_last_entry(&repl->admission.own)};
+    if (!repl->admission.is_copy || !repl->running || id == 0) {
+        return false;
+    }
+    return voting_has_unheard_voter(repl, id) ||
+           (voting_judge(repl, own, &newest) == ELECTION_SHORTER_LOG && newest->raft_id == id);
 }
 
 static void voting_log_wait(struct repl *repl)

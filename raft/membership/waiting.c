@@ -39,6 +39,12 @@ static bool is_displacing(const struct waiting *w, const struct waiting_server *
     return s->displaces;
 }
 
+static bool is_awaited(const struct waiting *w, const struct waiting_server *s)
+{
+    (void)w;
+    return s->is_awaited;
+}
+
 static bool is_one_way(const struct waiting *w, const struct waiting_server *s)
 {
     (void)w;
@@ -164,6 +170,22 @@ static void tell_newer_data(struct buf *out,
                 "others\"");
 }
 
+/* Returns true if a server with copied files waits for servers that no other hint covers. */
+static bool awaits_originals(const struct waiting *w)
+{
+    return w->newer_data == NULL && count(w, is_awaited) > 0 && count(w, is_rejected_voter) == 0;
+}
+
+static void tell_copy(struct buf *out, const struct waiting *w)
+{
+    buf_add_str(out, " waiting_for=\"");
+    put_servers(out, w, is_awaited, false);
+    buf_add_str(out,
+                ", because this server's files were copied and may lack the latest writes\" "
+                "hint=\"start those servers; if they are permanently lost, stop this server and "
+                "run: rollcall operator recover\"");
+}
+
 /* It has a log: a leader needs the votes of a majority. */
 static void tell_votes(struct buf *out, const struct waiting *w)
 {
@@ -274,6 +296,8 @@ void waiting_tell(struct buf *out, const struct waiting *w)
         buf_add_str(out,
                     "\" hint=\"check that each server advertises an address that the others can "
                     "use (bind_addr, advertise_addr), and that no firewall blocks ports.server\"");
+    } else if (awaits_originals(w)) {
+        tell_copy(out, w);
     } else if (w->has_log) {
         tell_votes(out, w);
     } else if (count(w, is_member) > 0) {
@@ -313,4 +337,17 @@ void waiting_tell(struct buf *out, const struct waiting *w)
                     "a new cluster, set "
                     "bootstrap_expect\"");
     }
+}
+
+const char *waiting_summary(const struct waiting *w)
+{
+    if (awaits_originals(w)) {
+        return "This server's files were copied, so it waits for all voters. If one is permanently "
+               "lost, stop this server and run: rollcall operator recover";
+    }
+    if (!w->has_log && w->expect == 1 && count(w, is_member) == 0) {
+        return "This server waits for a response from every retry_join address. To bootstrap a "
+               "new cluster instead, restart it with -bootstrap";
+    }
+    return NULL;
 }

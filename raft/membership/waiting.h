@@ -23,6 +23,7 @@ struct waiting_server {
     bool is_rejected;  /* it is running, but the handshake fails */
     bool has_diverged; /* it is running, but has a different history */
     bool displaces;    /* it is alive at the address of a voter that has another node ID */
+    bool is_awaited;   /* it may have writes that this server's copied files lack */
 };
 
 struct waiting {
@@ -42,5 +43,8 @@ struct waiting {
 
 /* Append `peers="..." waiting_for="..." hint="..."`. */
 void waiting_tell(struct buf *out, const struct waiting *w);
+/* Returns a sentence for callers without a token if this server waits because of its join addresses
+ * or its copied files, and otherwise NULL. It names the override, but no server. */
+const char *waiting_summary(const struct waiting *w);
 
 #endif

@@ -19,6 +19,8 @@ uint64_t reg_durable_index(const struct reg *r);
 /* Returns the last entry that clients could read before reg_open(). The caller applies the log up
  * to it before serving requests. The value can be too low after a power failure. */
 uint64_t reg_shown_index(const struct reg *r);
+/* Returns true if reg_open() found that the files of the last checkpoint were copied. */
+bool reg_is_copy(const struct reg *r);
 /* Returns the bytes of the new pages of all checkpoints since the start. */
 uint64_t reg_changed(const struct reg *r);
 

@@ -12,6 +12,7 @@
 struct storage_state {
     uint64_t map_size;    /* for tables_open() */
     unsigned readers_max; /* for tables_open() */
+    bool is_copy;         /* reg_is_copy() */
     struct shown shown;
     uint64_t since_reclaim; /* the writer's volume of writes since the last reg_reclaim() */
 

@@ -29,11 +29,16 @@ static int revert_to_checkpoint(struct reg *r, struct errmsg *e)
 {
     struct checkpoint *c = &r->storage->durable;
     bool own = checkpoint_is_own(r->dir, c);
+    const bool is_overwritten = checkpoint_is_overwritten(r->dir);
     int rc = checkpoint_go_back(r, e);
     if (rc != 0 || own) {
         return rc;
     }
-    return checkpoint_verify(r->dir, c, e);
+    const struct file_id stored = c->id;
+    rc = checkpoint_verify(r->dir, c, e);
+    r->storage->is_copy =
+        is_overwritten || c->id.inode != stored.inode || c->id.born_ns != stored.born_ns;
+    return rc;
 }
 
 static int open_tables(struct reg *r, struct errmsg *e)
@@ -144,4 +149,9 @@ void storage_before_commit(struct reg *r)
 uint64_t reg_shown_index(const struct reg *r)
 {
     return r->storage->shown.index;
+}
+
+bool reg_is_copy(const struct reg *r)
+{
+    return r->storage->is_copy;
 }

@@ -1,5 +1,5 @@
 /* The store's directory: small files that are replaced as a whole, and what the system says when
- * that fails. Header for registry/ only. */
+ * that fails. Header for registry/ and raft/admission/ only. */
 #ifndef REGISTRY_FILES_H_
 #define REGISTRY_FILES_H_
 

@@ -48,7 +48,7 @@ def restored_disks(servers, generator):
         write_some(servers, generator)
     kill(*servers)
     for node in servers:
-        histories.restore(node)
+        histories.restore_volume(node)
     return servers[: len(servers) // 2 + 1]
 
 

@@ -76,6 +76,18 @@ def restore(node):
     shutil.copytree(node.directory / "backup", node.data_dir)
 
 
+def restore_volume(node):
+    """Restore the backup as a volume snapshot would, which a server cannot recognize as a copy.
+
+    The other servers must be stopped. One start makes the store accept the files as its own.
+    """
+    restore(node)
+    start(node)
+    node.wait_listening()
+    kill(node)
+    (node.data_dir / "raft/original").unlink()
+
+
 def start(*nodes):
     for node in nodes:
         node.start(wait=False)

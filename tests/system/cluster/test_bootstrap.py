@@ -18,17 +18,22 @@ def unused_address():
     return f"127.0.0.1:{free_ports(1)[0]}"
 
 
-def test_first_server_bootstraps_when_join_addresses_refuse_connections(server):
-    first = server(config={"retry_join": [unused_address(), unused_address()]})
+def test_server_waits_for_a_join_address_and_names_the_override(server):
+    first = server(start=False, config={"retry_join": [unused_address()]})
+    first.start(wait=False)
+    first.wait_logged(WAITING, "every retry_join address", "-bootstrap")
+    assert first.get("/v1/status/leader") == ""
+    for command in ("ready", "status"):
+        text = " ".join(first.output(command, status=1).split())
+        assert "every retry_join address" in text and "-bootstrap" in text
+    first.args = ["-bootstrap"]
+    first.restart()
     first.put("/v1/kv/key", "value")
-    assert "refuse connections for 5 s" in first.log()
 
 
-@pytest.mark.long
-def test_first_server_bootstraps_when_join_addresses_are_unreachable(network):
-    silent = network.add_host()
-    first = network.server(start=False, config={"retry_join": [silent, "192.0.2.1"]})
-    network.cut(first, silent)
+def test_server_that_lists_only_itself_bootstraps(server):
+    first = server(start=False)
+    first.config |= {"retry_join": [first.server_address], "bootstrap_strict": False}
     first.start()
     first.put("/v1/kv/key", "value")
 
@@ -36,15 +41,13 @@ def test_first_server_bootstraps_when_join_addresses_are_unreachable(network):
 @pytest.mark.long
 def test_server_keeps_waiting_when_a_cluster_may_exist(server):
     later = server(start=False)
-    strict = server(
-        start=False, config={"retry_join": [later.server_address], "bootstrap_strict": True}
-    )
+    early = server(start=False, config={"retry_join": [later.server_address]})
     other_datacenter = server(config={"datacenter": "other"})
     rejected = server(start=False, config={"retry_join": [other_datacenter.server_address]})
     with socket.create_server(("127.0.0.1", 0)) as hanging:
         address = f"127.0.0.1:{hanging.getsockname()[1]}"
         ignored = server(start=False, config={"retry_join": [address]})
-        waiting = [strict, rejected, ignored]
+        waiting = [early, rejected, ignored]
         for each in waiting:
             each.start(wait=False)
         for each in waiting:
@@ -52,7 +55,7 @@ def test_server_keeps_waiting_when_a_cluster_may_exist(server):
             assert each.get("/v1/status/leader") == ""
     later.start()
     later.put("/v1/kv/key", "value")
-    until("the data of the cluster", lambda: strict.request("GET", "/v1/kv/key").status == 200)
+    until("the data of the cluster", lambda: early.request("GET", "/v1/kv/key").status == 200)
 
 
 def test_server_joins_the_cluster_at_one_of_its_addresses(server):

@@ -47,7 +47,7 @@ def test_server_waits_for_the_command_instead_of_bootstrapping(server, tmp_path)
     listing = tmp_path / "servers"
     listing.touch()
     first = server()
-    flags = [f"-retry-join=exec=cat {listing}", "-bootstrap-strict"]
+    flags = [f"-retry-join=exec=cat {listing}"]
     second = server(args=flags, start=False)
     second.start(wait=False)
     second.wait_logged(FAILED, "printed no address")

@@ -13,6 +13,7 @@ from tests.system.cluster.histories import (
     node_id,
     recover,
     restore,
+    restore_volume,
     start,
     wait_members,
     wait_same_state,
@@ -105,8 +106,8 @@ def test_disks_return_from_backups_of_different_times(cluster, trims):
     if trims:
         trim_log(third)
     kill(*servers)
-    restore(first)
-    restore(second)
+    restore_volume(first)
+    restore_volume(second)
     start(first, second)
     write(first, "restored", 60)
     if trims:

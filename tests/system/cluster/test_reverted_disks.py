@@ -1,4 +1,4 @@
-"""Servers that return from old or empty disks never overrule a reachable server with newer data."""
+"""Servers that return from old or empty disks never overrule a server with newer data."""
 
 import pytest
 
@@ -8,6 +8,7 @@ from tests.system.cluster.histories import (
     back_up,
     kill,
     node_id,
+    recover,
     restore,
     start,
     wait_members,
@@ -18,6 +19,7 @@ from tests.system.status.problems import wait_problem
 
 pytestmark = [pytest.mark.elections, pytest.mark.ci]
 LONG = pytest.mark.long
+COPIED = "files were copied"
 WAITS = "Not becoming leader, because another server has newer committed data"
 
 
@@ -63,6 +65,57 @@ def test_majority_from_backups_elects_the_server_with_newer_data(cluster, size):
     start(*reverted)
     assert [owner(node) for node in servers] == ["today"] * size
     wait_members(servers)
+
+
+def wait_for_copies(copies, missing):
+    """Wait until the copies have reported, after 10 s without a leader, whom they wait for."""
+    for node in copies:
+        node.wait_logged("No cluster leader", missing.server_address, COPIED, "operator recover")
+    assert [node.get("/v1/status/leader") for node in copies] == [""] * len(copies)
+
+
+@pytest.mark.parametrize("ending", ["voter_returns", "recovery"])
+def test_copies_wait_for_a_stopped_voter(cluster, ending):
+    servers = current, *copies = cluster(config=CONFIG)
+    age_backups(servers, copies)
+    kill(current)
+    for node in copies:
+        restore(node)
+        start(node)
+        until("its start", lambda n=node: n.request("GET", "/v1/status/leader").status == 200)
+        kill(node)  # A restart must not end the wait.
+    start(*copies)
+    wait_for_copies(copies, current)
+    problem = wait_problem(copies[0], "no_leader")
+    assert COPIED in problem["Cause"] and "operator recover" in problem["NextStep"]
+    reason = copies[0].output("ready", status=1)
+    assert COPIED in reason and "operator recover" in reason
+    if ending == "voter_returns":
+        start(current)
+        assert [owner(node) for node in servers] == ["today"] * 3
+    else:
+        kill(*copies)
+        recover(copies, members=servers)
+        start(*copies)
+        assert owner(copies[0]) == "yesterday"
+
+
+@pytest.mark.parametrize("size", [1, 3])
+def test_moved_directories_need_no_extra_step(cluster, size):
+    servers = cluster(size, config=CONFIG)
+    write(servers[0], "today")
+    for node in servers:
+        node.stop()
+        back_up(node)
+        restore(node)
+    start(*servers)
+    assert [owner(node) for node in servers] == ["today"] * size
+    for node in servers:
+        node.wait_logged("copied files are up to date")
+    kill(*servers)
+    majority = list(servers)[: size // 2 + 1]
+    start(*majority)
+    assert owner(majority[0]) == "today"
 
 
 @pytest.mark.parametrize("is_idle", [False, True], ids=["busy", "idle"])
