@@ -1,6 +1,6 @@
 /* ROLLCALL_LOCAL_CONFIG counts like one more file, after all others: containers bring configuration
- * so without a volume. ROLLCALL_ENCRYPT is read last and only fills a gap: a key in a file or flag
- * wins over it. */
+ * so without a volume. ROLLCALL_ENCRYPT and ROLLCALL_MANAGEMENT_TOKEN are read last and only fill
+ * gaps: a value in a file or flag wins over them. */
 #include "agent/config/config_sources.h"
 
 #include <openssl/crypto.h>
@@ -20,6 +20,7 @@ struct variable {
     char *kept; /* a reload finds the environment empty */
 };
 static struct variable variable_encrypt = {.name = "ROLLCALL_ENCRYPT"};
+static struct variable variable_token = {.name = "ROLLCALL_MANAGEMENT_TOKEN"};
 static struct variable variable_config = {.name = "ROLLCALL_LOCAL_CONFIG"};
 
 /* What it says, or NULL. */
@@ -101,16 +102,34 @@ static bool skip_lookup(const char *host, char address[INET6_ADDRSTRLEN])
     return false;
 }
 
+/* Enables ACLs that deny by default, with @token as the management token. */
+static void apply_management_token(struct config *c, const char *token)
+{
+    c->acl_enabled = c->acl_enabled == CONFIG_UNSET ? CONFIG_ON : c->acl_enabled;
+    c->acl_default_policy =
+        slice_str(c->acl_default_policy).len > 0 ? c->acl_default_policy : "deny";
+    c->acl_management = slice_str(c->acl_management).len > 0 ? c->acl_management : token;
+    if (c->acl_enabled == CONFIG_OFF || strcmp(token, c->acl_management) != 0) {
+        config_warn(c, "the acl settings override %s; remove one of them", variable_token.name);
+    }
+}
+
 int config_sources_load(struct config *c, const struct config_sources *from, struct errmsg *e)
 {
     config_init(c, from->dev);
     int rc = load_flags(c, from, true, e); /* as in Consul, -recursor precedes those of files */
+    const char *built_in_address = c->client_addr;
     rc = rc == 0 ? packaged_defaults_load(c, &from->defaults, e) : rc;
+    const bool has_default_address = c->client_addr != built_in_address;
     rc = rc == 0 ? load_in_order(c, from, e) : rc;
     const char *secret =
         variable_take(&variable_encrypt); /* also after an error: it must not stay there */
+    const char *token = variable_take(&variable_token);
     if (rc != 0) {
         return rc;
+    }
+    if (token != NULL && token[0] != '\0') {
+        apply_management_token(c, token);
     }
     c->encrypt = c->encrypt == NULL ? secret : c->encrypt;
     if (secret != NULL && secret[0] != '\0' && strcmp(secret, c->encrypt) != 0) {
@@ -121,7 +140,8 @@ int config_sources_load(struct config *c, const struct config_sources *from, str
     }
     c->server = c->server || (from->server && has_server_settings(c));
     rc = from->skip_lookups ? config_expand_recursors(c, skip_lookup, e) : 0;
-    return rc == 0 ? config_finish(c, e) : rc;
+    rc = rc == 0 ? config_finish(c, e) : rc;
+    return rc == 0 && has_default_address ? packaged_defaults_check_access(c, e) : rc;
 }
 
 int config_sources_reload(struct config *c, const struct config_sources *from, struct errmsg *e)

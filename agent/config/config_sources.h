@@ -1,8 +1,9 @@
 /* Where a configuration comes from, and which source wins.
  *
  * Later ones win: defaults, files and directories in the order given, flags in the order given,
- * pieces of HCL; the join secret may come from the environment when none of them has it. A reload
- * reads the same sources again, so they must live as long as the agent. */
+ * pieces of HCL; the encryption key and the management token may come from the environment when
+ * none of them has it. A reload reads the same sources again, so they must live as long as the
+ * agent. */
 #ifndef AGENT_CONFIG_CONFIG_SOURCES_H_
 #define AGENT_CONFIG_CONFIG_SOURCES_H_
 

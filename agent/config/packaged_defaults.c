@@ -16,6 +16,8 @@
 
 #include "agent/config/config_load.h"
 
+enum { VALUE_SIZE = 1024 };
+
 /* These must match deploy/debian/rollcall.json. */
 static const char packaged_name[] = "rollcall.json";
 static const char packaged_text[] =
@@ -24,6 +26,28 @@ static const char packaged_text[] =
     "    \"bootstrap_expect\": 1,\n"
     "    \"bind_addr\": \"127.0.0.1\"\n"
     "}\n";
+
+/* Sets @key to the first line of the file @path, which keeps a secret out of the process list. */
+static int packaged_set_from_file(struct config *c,
+                                  const char *key,
+                                  const char *path,
+                                  struct errmsg *e)
+{
+    char line[VALUE_SIZE] = "";
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        return err_set(e, E_INVAL, "-default: cannot read %s: %s", path, strerror(errno));
+    }
+    const size_t len = fgets(line, sizeof line, file) != NULL ? strcspn(line, "\r\n") : 0;
+    (void)fclose(file); /* nothing was written */
+    line[len] = '\0';
+    const int rc = len > 0 && len < sizeof line - 1
+                       ? config_set_text(c, key, line, "-default", e)
+                       : err_set(e, E_INVAL, "-default: %s must have a line of 1 to %d bytes", path,
+                                 VALUE_SIZE - 2);
+    explicit_bzero(line, sizeof line);
+    return rc;
+}
 
 int packaged_defaults_load(struct config *c, const struct flag_list *defaults, struct errmsg *e)
 {
@@ -35,7 +59,9 @@ int packaged_defaults_load(struct config *c, const struct flag_list *defaults, s
             return err_set(e, E_INVAL, "-default: \"%s\" must have the form KEY=VALUE", item);
         }
         const char *key = memcpy(config_alloc(c, key_len + 1), item, key_len);
-        rc = config_set_text(c, key, item + key_len + 1, "-default", e);
+        const char *value = item + key_len + 1;
+        rc = value[0] == '@' ? packaged_set_from_file(c, key, value + 1, e)
+                             : config_set_text(c, key, value, "-default", e);
     }
     c->assignments = NULL; /* any name of a setting overrides its default, without a warning */
     return rc;
@@ -107,6 +133,24 @@ void packaged_defaults_keep_data(struct config *c, const char *default_dir)
                 "directory\" in docs/guides/install.md",
                 default_dir, c->data_dir);
     c->data_dir = default_dir;
+}
+
+int packaged_defaults_check_access(const struct config *c, struct errmsg *e)
+{
+    const bool has_chosen = c->acl_enabled == CONFIG_OFF ||
+                            (c->acl_enabled == CONFIG_ON && c->acl_default_policy != NULL);
+    const bool is_closed = strcmp(c->client_addr, "127.0.0.1") == 0 ||
+                           (c->port_http < 0 && (c->port_https < 0 || c->https.verify_incoming));
+    /* The data of an existing cluster records whether it has ACLs. */
+    if (has_chosen || is_closed || !c->server || c->data_dir == NULL ||
+        packaged_may_exist(c->data_dir, "raft/cluster")) {
+        return 0;
+    }
+    return err_set(e, E_INVAL,
+                   "a new server needs a management token or anonymous access. Use one of:\n"
+                   "  docker run -e ROLLCALL_MANAGEMENT_TOKEN=\"$(uuidgen | tee management.token)\""
+                   " ...\n"
+                   "  docker run -e ROLLCALL_LOCAL_CONFIG='{\"acl\":{\"enabled\":false}}' ...");
 }
 
 bool packaged_file_is_unedited(const char *directory)

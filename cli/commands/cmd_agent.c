@@ -134,7 +134,8 @@
         {"config-format", FLAG_STRING, offsetof(struct config_sources, format), "format",      \
          "Parse all configuration files as hcl or json, regardless of their extension."},      \
         {"default", FLAG_LIST, offsetof(struct config_sources, defaults), "key=value",         \
-         "Default for a setting, which files and other flags override; may be repeated."},     \
+         "Default for a setting, which files and other flags override; may be repeated. The "  \
+         "value `@PATH` is read from a file."},                                                \
         {"from-consul", FLAG_STRING, offsetof(struct config_sources, from_consul), "path",     \
          "Import the node ID, tokens and registrations from the data directory of a stopped "  \
          "Consul agent, once. It can be the same as -data-dir."},                              \

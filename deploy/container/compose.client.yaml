@@ -1,6 +1,10 @@
-# A web server with a client agent, added to the three servers of compose.yaml:
+# A web server with a client agent, added to the three servers of compose.yaml. While they run, create its token:
 #
-#   docker compose -f deploy/container/compose.yaml -f deploy/container/compose.client.yaml up --build
+#   rollcall acl token create -http-addr=127.0.0.1:8501 -service-identity=web -node-identity=web-1:dc1
+#
+# Add its SecretID to .env as WEB_TOKEN, and run:
+#
+#   docker compose --env-file .env -f deploy/container/compose.yaml -f deploy/container/compose.client.yaml up --build
 #
 # Both containers share one network namespace, like two programs on one host. The web server reaches the agent at
 # 127.0.0.1:8500, and the agent checks the web server at 127.0.0.1:80.
@@ -22,8 +26,10 @@ services:
       - -retry-join=registry-2
       - -retry-join=registry-3
     environment:
+      ROLLCALL_ENCRYPT: ${ROLLCALL_ENCRYPT:?set it to the key of the servers}
       ROLLCALL_LOCAL_CONFIG: |
-        {"service": {"name": "web", "port": 80, "check": {"http": "http://127.0.0.1:80/", "interval": "5s"}}}
+        {"acl": {"tokens": {"agent": "${WEB_TOKEN:?set it to the token of web}", "default": "${WEB_TOKEN}"}},
+         "service": {"name": "web", "port": 80, "check": {"http": "http://127.0.0.1:80/", "interval": "5s"}}}
     volumes: ["web-agent:/var/lib/rollcall"]
   web:
     image: nginx

@@ -1,4 +1,6 @@
-# Three servers on one machine:  docker compose -f deploy/container/compose.yaml up --build
+# Three servers on one machine. docs/guides/containers.md shows how to create the key and the token in .env:
+#
+#   docker compose --env-file .env -f deploy/container/compose.yaml up --build
 #
 # The servers publish HTTP on 127.0.0.1, ports 8501 to 8503, and DNS on ports 8601 to 8603. The cluster
 # tolerates the failure of any one server.
@@ -25,6 +27,12 @@ x-server: &server
     - -retry-join=registry-1
     - -retry-join=registry-2
     - -retry-join=registry-3
+  environment:
+    ROLLCALL_ENCRYPT: ${ROLLCALL_ENCRYPT:?set it to 32 random bytes in base64}
+    ROLLCALL_MANAGEMENT_TOKEN: ${ROLLCALL_MANAGEMENT_TOKEN:?set it to a random UUID}
+    # DNS only reads names, so this token lets it resolve all of them and do nothing else.
+    ROLLCALL_LOCAL_CONFIG: |
+      {"acl": {"tokens": {"dns": "${ROLLCALL_MANAGEMENT_TOKEN}"}}}
 
 services:
   registry-1:

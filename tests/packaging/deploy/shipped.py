@@ -1,5 +1,6 @@
 """Access to the files in deploy/."""
 
+import json
 import subprocess
 
 import pytest
@@ -30,6 +31,13 @@ def load_yaml(text):
 
 def manifests():
     return load_yaml((DEPLOY / "kubernetes/rollcall.yaml").read_text())
+
+
+def default_command(image):
+    """Return the default command of the image "full" or "minimal"."""
+    if image == "full":
+        return json.loads((DEPLOY / "container/Containerfile").read_text().split("\nCMD ")[1])
+    return json.loads((DEPLOY / "dist/image.json").read_text())["config"]["Cmd"]
 
 
 def by_kind(documents):

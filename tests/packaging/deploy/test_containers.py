@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.packaging.deploy.container import UNSHARE, Container
-from tests.packaging.deploy.shipped import DEPLOY
+from tests.packaging.deploy.shipped import default_command
 from tests.support.machine import IS_ROOT
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
@@ -132,10 +132,8 @@ def test_compose_service_works_unchanged(container, command, health_check, data,
 )
 @pytest.mark.parametrize("image", ["full", "minimal"])
 def test_files_override_the_default_command(container, image, config_dir, data_dir):
-    if image == "full":
-        command = json.loads((DEPLOY / "container/Containerfile").read_text().split("\nCMD ")[1])
-    else:
-        command = json.loads((DEPLOY / "dist/image.json").read_text())["config"]["Cmd"]
+    command = default_command(image)
+    if image == "minimal":
         command.append("-config-dir=/consul/config")
     settings = json.dumps({"data_dir": "/tmp/data", "client_addr": "127.0.0.1"})
     running = container(" ".join(command), volumes={config_dir: {"own.json": settings}})

@@ -11,7 +11,7 @@ import pytest
 from tests.packaging.debian.systems import run_on, system_root
 from tests.packaging.deploy.shipped import run
 from tests.packaging.dist.files import CPUS, NATIVE, VERSION, file_names
-from tests.support.harness import until
+from tests.support.harness import MANAGEMENT_TOKEN, until
 from tests.support.pki import Pki
 from tests.support.ports import free_ports
 from tests.support.probe_target import Target
@@ -221,11 +221,13 @@ def test_image_runs_its_default_command_and_a_development_server(dist, tmp_path)
     # The private network has the default ports, and the server exits with its process namespace.
     script = """ip link set lo up; ip link add eth0 type bridge; ip address add 10.0.0.1/24 dev eth0
         ip link set eth0 up; mkdir -p "$0/dev"; mount --bind /dev "$0/dev"
-        inside() { env -i /usr/sbin/chroot --userspec="$user" "$0" "$@"; }
+        tokens="ROLLCALL_MANAGEMENT_TOKEN=$token CONSUL_HTTP_TOKEN=$token"
+        inside() { env -i $tokens /usr/sbin/chroot --userspec="$user" "$0" "$@"; }
         inside "$@" &
         until inside $check && inside /usr/bin/consul kv put a b; do kill -0 $!; sleep 0.1; done"""
     env = {
         **os.environ,
+        "token": MANAGEMENT_TOKEN,
         "user": config["User"],
         "check": " ".join(config["Healthcheck"]["Test"][1:]),
     }
