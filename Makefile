@@ -462,7 +462,8 @@ packages:
 ## make manifests       regenerate the plain Kubernetes manifest from the Helm chart; needs helm
 .PHONY: manifests
 manifests:
-	helm template rollcall deploy/helm/rollcall > deploy/kubernetes/rollcall.yaml
+	helm template rollcall deploy/helm/rollcall --set credentials.secret=rollcall-credentials \
+		> deploy/kubernetes/rollcall.yaml
 
 ## make lint            run the linters and type checkers on the files added after 316b969; FILES="a.c b.py" selects files
 .PHONY: lint

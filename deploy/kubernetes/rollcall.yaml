@@ -90,6 +90,8 @@ metadata:
   labels:
     app.kubernetes.io/instance: rollcall
     app.kubernetes.io/name: rollcall
+  annotations:
+    rollcall/credentials: "rollcall-credentials"
 spec:
   replicas: 3
   serviceName: rollcall-servers
@@ -111,6 +113,10 @@ spec:
         # The server's settings. See "Connect workloads" in docs/guides/kubernetes.md for "use_client_address": true.
         rollcall/settings: |
           {
+            "acl": {
+              "default_policy": "deny",
+              "enabled": true
+            },
             "datacenter": "dc1",
             "leave_after_terminate": true,
             "log_json": true,
@@ -145,7 +151,6 @@ spec:
             - agent
             - -server
             - -bootstrap-expect=$(SERVERS)
-            - -bootstrap-strict # a new pod never starts a second cluster
             - -node=$(POD_NAME)
             - -advertise=$(POD_IP)
             - -client=0.0.0.0 # in an IPv6 pod, this also listens on ::
@@ -153,6 +158,9 @@ spec:
             - -config-dir=/etc/rollcall.d
             - -retry-join=rollcall-0.rollcall-servers
             - -retry-join=rollcall-servers # resolves to all pods
+            - -default=acl.tokens.dns=@/etc/rollcall/credentials/management-token
+            - -default=acl.tokens.initial_management=@/etc/rollcall/credentials/management-token
+            - -default=encrypt_servers=@/etc/rollcall/credentials/encrypt-servers
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -160,9 +168,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - name: SERVERS
               valueFrom: {configMapKeyRef: {name: "rollcall", key: servers}}
-            # The cluster encryption key. Without it, any pod that can reach port 8300 can join as a server.
             - name: ROLLCALL_ENCRYPT
-              valueFrom: {secretKeyRef: {name: "rollcall", key: encrypt, optional: true}}
+              valueFrom: {secretKeyRef: {name: "rollcall-credentials", key: encrypt}}
           ports:
             - {name: http, containerPort: 8500}
             - {name: dns, containerPort: 8600, protocol: UDP}
@@ -200,6 +207,7 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/rollcall}
             - {name: config, mountPath: /etc/rollcall.d, readOnly: true}
+            - {name: credentials, mountPath: /etc/rollcall/credentials, readOnly: true}
       volumes:
         - name: config
           projected:
@@ -208,6 +216,13 @@ spec:
               - downwardAPI:
                   items:
                     - {path: +defaults.json, fieldRef: {fieldPath: "metadata.annotations['rollcall/settings']"}}
+        - name: credentials
+          secret:
+            secretName: "rollcall-credentials"
+            defaultMode: 0440
+            items:
+              - {key: encrypt-servers, path: encrypt-servers}
+              - {key: management-token, path: management-token}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -16,6 +16,12 @@ image:
 
 datacenter: dc1
 
+# The chart generates the encryption keys and the tokens, and keeps them in the Secret NAME-credentials. ACLs deny
+# requests without a token, unless config.acl.enabled is false. See "Credentials" in docs/guides/kubernetes.md.
+credentials:
+  enabled: true # false sets no keys and no ACLs, for a release that was installed without them
+  secret: "" # the name of an existing Secret to use instead; set it for `helm template` and Argo CD
+
 tls:
   # The name of a Secret with ca.crt, tls.crt and tls.key, valid for server.<datacenter>.consul. It enables
   # TLS between the servers, and HTTPS on port 8501 instead of HTTP on port 8500.
@@ -31,7 +37,7 @@ xds:
 
 # Server settings; see docs/reference/configuration.md. They are stored in a Secret, so they can include tokens.
 # They override the chart's settings, as configSecret does. Flags of the pods fix server, bootstrap_expect,
-# bootstrap_strict, node_name, advertise_addr, client_addr and data_dir, so other values for these are rejected here.
+# node_name, advertise_addr, client_addr and data_dir, so other values for these are rejected here.
 # See "Settings for clients" in docs/guides/kubernetes.md for these:
 #   use_client_address: true   # pods register without an address
 #   unique_service_ids: true   # pods return with the same service ID and a new address
@@ -108,7 +114,7 @@ sync:
   omitNamespace: false # name a service NAME instead of NAME-NAMESPACE
   tag: "" # the tag of every instance, instead of k8s
   expireAfter: "" # for example 5m, at least 20s: mark the instances critical when no sync has worked for this long
-  tokenSecret: "" # with ACLs: the name of a Secret whose key `token` holds the sync's token
+  tokenSecret: "" # the name of a Secret whose key `token` replaces the chart's token for the sync
   resources:
     requests: {cpu: 10m, memory: 32Mi}
     limits: {memory: 256Mi}
@@ -123,7 +129,7 @@ backup:
   suspend: false # true starts no further Jobs
   timeoutSeconds: 1800 # a Job fails after this time, including its retries
   history: false # include the history in the snapshot
-  tokenSecret: "" # with ACLs: the name of a Secret whose key `token` holds a token with acl:write
+  tokenSecret: "" # the name of a Secret whose key `token`, with acl:write, replaces the management token
   # Required: the container that uploads the only file in /backup. It needs `image`, and `args` or `command`. It can
   # also have imagePullPolicy, env, envFrom, resources and volumeMounts. It runs as user 8500, and can write to /tmp.
   upload: {}
@@ -144,7 +150,7 @@ serviceMonitor:
   interval: 15s
   labels: {} # the labels that your Prometheus selects
   services: true # also scrape the health of each service, in the job NAME-services
-  # With ACLs: the name of a Secret whose key `token` holds a token with agent:read, service:read and node:read.
+  # The name of a Secret whose key `token` replaces the chart's token. It needs agent:read, service:read and node:read.
   tokenSecret: ""
 alerts:
   enabled: false

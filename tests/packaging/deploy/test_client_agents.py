@@ -8,7 +8,9 @@ import pytest
 
 from tests.packaging.deploy.shipped import BARE_CONFIG, DEPLOY, by_kind, load_yaml, run
 from tests.packaging.deploy.test_files import (
+    KEY,
     check_schemas,
+    compose_environment,
     render_chart,
     replace_values,
     settings_of,
@@ -26,7 +28,8 @@ TLS_VALUES = {"tls": {"secret": "server-tls"}, "client": {"enabled": True, "caSe
 def hosts(server):
     """A running server and a client agent that is not started, both on the default ports."""
     subnet = free_subnet()
-    running = server(host=f"{subnet}1", config={"ports": BARE_CONFIG["ports"]})
+    config = {"ports": BARE_CONFIG["ports"], "encrypt": KEY}
+    running = server(host=f"{subnet}1", config=config, acl=True)
     return running, server(host=f"{subnet}2", config=BARE_CONFIG, start=False)
 
 
@@ -62,7 +65,10 @@ def test_compose_agent_joins_and_registers_its_service(hosts):
     agent.args = [*replace_values(service["command"][1:], local), f"-client={agent.host}"]
     # The test has no web server, so the check is pointed at the agent itself.
     target = f"{agent.http_address}/v1/agent/version"
-    agent.env = {k: v.replace("127.0.0.1:80/", target) for k, v in service["environment"].items()}
+    create = ["acl", "token", "create", "-service-identity=web", "-format=json"]
+    token = json.loads(server.output(*create, f"-node-identity={agent.name}:dc1"))["SecretID"]
+    env = compose_environment(service, ROLLCALL_ENCRYPT=KEY, WEB_TOKEN=token)
+    agent.env = {name: value.replace("127.0.0.1:80/", target) for name, value in env.items()}
     agent.start()
     [entry] = until("the service", lambda: server.get("/v1/health/service/web?passing"))
     assert entry["Node"]["Node"] == agent.name

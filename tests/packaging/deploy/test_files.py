@@ -24,13 +24,15 @@ from tests.packaging.deploy.shipped import (
     manifests,
     run,
 )
-from tests.support.harness import ROOT, until
+from tests.support.harness import MANAGEMENT_TOKEN, ROOT, until
 from tests.support.ports import free_subnet
 from tests.support.programs import conda_program, require
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
 
 SINGLE_SERVER = ["-server", "-ui", "-bootstrap-expect=1", "-client=0.0.0.0"]
+KEY = "a2tra2tra2tra2tra2tra2tra2tra2tra2tra2tra2s="
+OWN_SECRET = {"credentials": {"secret": "rollcall-credentials"}}
 CONFIG_DIR, DATA_DIR = "-config-dir=etc", "-data-dir=DATA"
 # The container's command, its environment, and the arguments that the program must receive.
 ENTRYPOINT_CASES = {
@@ -112,7 +114,7 @@ def replace_values(args, replacements):
     return [flag + equals + replacements.get(value, value) for flag, equals, value in parts]
 
 
-def start_commands(cluster, commands, hostnames, config="{}"):
+def start_commands(cluster, commands, hostnames, config="{}", env=None):
     """Start a server with each command, and wait until the servers have formed a cluster."""
     servers = cluster(len(commands), start=False, own_addresses=True, config=BARE_CONFIG)
     addresses = {name: node.host for name, node in zip(hostnames, servers, strict=True)}
@@ -127,6 +129,7 @@ def start_commands(cluster, commands, hostnames, config="{}"):
             "/etc/rollcall.d": str(config_dir),
         }
         node.args = replace_values(args, addresses | local)
+        node.env = env or {}
         node.start(wait=False)
 
     def knows_all_peers(node):
@@ -140,6 +143,14 @@ def start_commands(cluster, commands, hostnames, config="{}"):
 def compose_services():
     [compose] = load_yaml((DEPLOY / "container/compose.yaml").read_text())
     return list(compose["services"].values())
+
+
+def compose_environment(service, **variables):
+    """Return the environment of a service, with these values in place of ${NAME}."""
+    return {
+        name: re.sub(r"\$\{(\w+)[^}]*\}", lambda match: variables[match[1]], value)
+        for name, value in service["environment"].items()
+    }
 
 
 def rendered_pod(documents, kind="StatefulSet"):
@@ -178,9 +189,17 @@ def test_entrypoint_translates_the_command(tmp_path, command, env, expected):
     assert output.splitlines() == expected
 
 
-def test_compose_services_form_a_cluster(cluster):
+def test_compose_services_form_a_closed_cluster_that_resolves_names(cluster):
     services = compose_services()
-    start_commands(cluster, [s["command"] for s in services], [s["hostname"] for s in services])
+    env = compose_environment(
+        services[0], ROLLCALL_ENCRYPT=KEY, ROLLCALL_MANAGEMENT_TOKEN=MANAGEMENT_TOKEN
+    )
+    commands, hostnames = ([s[field] for s in services] for field in ("command", "hostname"))
+    query = dns.message.make_query("consul.service.consul", "A")
+    for node in start_commands(cluster, commands, hostnames, env=env):
+        until("DNS", lambda n=node: dns.query.tcp(query, n.host, port=8600, timeout=30).answer)
+        assert node.request("PUT", "/v1/kv/a", "1", token="").status == 403
+        assert node.request("PUT", "/v1/kv/a", "1", token=MANAGEMENT_TOKEN).status == 200
 
 
 def test_configuration_files_are_valid(binary):
@@ -217,12 +236,40 @@ def test_schema_check_rejects_an_unknown_field():
 
 
 def render_chart(values):
+    """Render the chart with the Secret of the plain manifest, so that no value is random."""
+    values = OWN_SECRET | values
     command = [conda_program("helm"), "template", "rollcall", DEPLOY / "helm/rollcall", "-f", "-"]
     return load_yaml(run(*command, input=json.dumps(values)))
 
 
 def test_chart_defaults_render_the_manifests():
     assert render_chart({}) == manifests()
+
+
+def test_manifests_have_no_secret_and_do_not_start_without_one():
+    assert "Secret" not in by_kind(manifests())
+    assert '"optional"' not in json.dumps(manifests())
+    assert json.loads(settings_of(manifests()))["acl"]["default_policy"] == "deny"
+
+
+def test_chart_generates_other_credentials_for_each_installation():
+    first, second = (by_kind(render_chart({"credentials": None}))["Secret"] for _ in range(2))
+    assert len({*first["data"].values(), *second["data"].values()}) == 12
+
+
+def test_chart_gives_each_workload_only_its_own_credentials():
+    values = {"client": {"enabled": True}, "sync": {"enabled": True, "cluster": "a"}}
+    documents = render_chart(values | {"serviceMonitor": {"enabled": True}})
+    check_schemas(documents)
+    expected = {
+        "StatefulSet": {"encrypt", "encrypt-servers", "management-token"},
+        "DaemonSet": {"encrypt", "agent-token"},
+        "Deployment": {"sync-token"},
+        "ServiceMonitor": {"monitor-token"},
+    }
+    for kind, keys in expected.items():
+        text = json.dumps(by_kind(documents)[kind])
+        assert set(re.findall(r'"key": "(encrypt[-\w]*|\w+-token)"', text)) == keys
 
 
 def test_chart_scrapes_the_services_in_a_job_of_their_own():
@@ -411,7 +458,9 @@ def test_chart_works_as_a_conditional_dependency(tmp_path, enabled):
     dependency = {"name": "rollcall", "version": "*", "condition": "rollcall.enabled"}
     chart = {"apiVersion": "v2", "name": "parent", "version": "1.0.0", "dependencies": [dependency]}
     (tmp_path / "Chart.yaml").write_text(json.dumps(chart))
-    (tmp_path / "values.yaml").write_text(json.dumps({"rollcall": {"enabled": enabled}}))
+    (tmp_path / "values.yaml").write_text(
+        json.dumps({"rollcall": OWN_SECRET | {"enabled": enabled}})
+    )
     documents = load_yaml(run(conda_program("helm"), "template", "rollcall", tmp_path))
     assert documents == (manifests() if enabled else [])
 
@@ -419,7 +468,7 @@ def test_chart_works_as_a_conditional_dependency(tmp_path, enabled):
 def test_chart_uses_the_release_name_only_in_labels_with_a_name_override():
     [values] = load_yaml(ALL_CHART_VALUES)
     values |= {"fullnameOverride": "other", "client": {"enabled": True, "caSecret": "ca"}}
-    documents = render_chart(values)
+    documents = render_chart(values | {"credentials": None})
     assert all(document["metadata"]["name"].startswith("other") for document in documents)
     assert not re.search(
         r'rollcall-(0|servers|config)|Ref": {"name": "rollcall', json.dumps(documents)
@@ -496,7 +545,7 @@ def test_chart_mounts_tokens_as_whole_volumes():
     text = json.dumps(documents)
     assert "subPath" not in text
     assert set(re.findall(r'"secretKeyRef": {[^}]*"key": "(\w+)"', text)) == {"encrypt"}
-    assert text.count("ROLLCALL_HTTP_TOKEN_FILE") == 2
+    assert text.count("ROLLCALL_HTTP_TOKEN_FILE") == 3
     [backup] = pod_specs(by_kind(documents)["CronJob"])
     assert "api" not in {mount["name"] for mount in backup["containers"][0]["volumeMounts"]}
 

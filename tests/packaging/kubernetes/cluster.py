@@ -108,7 +108,8 @@ class Cluster:
     def start_load(self):
         """Wait for the servers, and start clients that write through the Service."""
         self.wait_rolled_out()
-        self.load = Load(self.get("service", "rollcall")["spec"]["clusterIP"])
+        address = self.get("service", "rollcall")["spec"]["clusterIP"]
+        self.load = Load(address, self.servers()[0].management_token())
         until("the first write", lambda: self.load.writes)
 
     @contextmanager

@@ -12,7 +12,8 @@ CLIENTS = 4
 class Load:
     """address is the cluster IP of the Service. Half of the clients use keep-alive."""
 
-    def __init__(self, address):
+    def __init__(self, address, token):
+        self.headers = {"X-Consul-Token": token} if token else {}
         self.address, self.stopped, self.lock = address, threading.Event(), threading.Lock()
         self.acknowledged = set()
         self.reset_statistics()
@@ -45,7 +46,7 @@ class Load:
                     connection = http.client.HTTPConnection(self.address, 8500, timeout=1)
                     connection.connect()
                     connection.sock.settimeout(10)
-                connection.request("PUT", f"/v1/kv/{key}", str(number))
+                connection.request("PUT", f"/v1/kv/{key}", str(number), self.headers)
                 response = connection.getresponse()
                 result = response.status, response.read()[:60]
                 self.record(key, None if result == (200, b"true") else str(result))

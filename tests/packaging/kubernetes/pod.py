@@ -31,13 +31,13 @@ shift; mount -o "remount,bind,$mode" .; exec chroot . "$@"
 """
 
 
-def http_get(address, port, path, https=False, timeout_s=5):
+def http_get(address, port, path, https=False, timeout_s=5, token=""):
     """Return the status and the body, or 0 without a response. No certificate is verified."""
     options = {"context": ssl._create_unverified_context()} if https else {}
     kind = http.client.HTTPSConnection if https else http.client.HTTPConnection
     try:
         with contextlib.closing(kind(address, port, timeout=timeout_s, **options)) as connection:
-            connection.request("GET", path)
+            connection.request("GET", path, headers={"X-Consul-Token": token} if token else {})
             response = connection.getresponse()
             return response.status, response.read()
     except (OSError, http.client.HTTPException):
@@ -251,7 +251,12 @@ class Pod(threading.Thread):
     def log(self):
         return self.log_path.read_text(errors="replace")
 
+    def management_token(self):
+        """Return the token that the pod mounts, or "" if it has none."""
+        return self.first_files.get("credentials", {}).get("management-token", b"").decode()
+
     def get(self, path):
         """Return the JSON of a successful response of port 8500, and otherwise None."""
-        status, body = http_get(self.address, 8500, path, timeout_s=20)
+        token = self.management_token()
+        status, body = http_get(self.address, 8500, path, timeout_s=20, token=token)
         return json.loads(body) if status == 200 else None

@@ -15,6 +15,7 @@ from tests.system.kubernetes.sync import PREFIX
 pytestmark = [pytest.mark.long, pytest.mark.release]
 
 SYNC = {"enabled": True, "cluster": "prod"}
+TOKEN_FILE = "-token-file=/etc/rollcall/credentials/management-token"
 
 
 def ready_pod(kube, label):
@@ -40,7 +41,10 @@ def test_pod_registers_without_an_address_through_the_service(kube):
     pod = ready_pod(kube, "web")
     check = {"HTTP": "http://localhost:8080/hosts", "Interval": "1s"}
     body = json.dumps({"Name": "web", "Port": 8080, "Check": check})
-    wait_output(pod, "curl", "-fsSXPUT", "-d", body, "rollcall:8500/v1/agent/service/register")
+    create = ["rollcall", "acl", "token", "create", "-service-identity=web", "-format=json"]
+    token = json.loads(output(kube.servers()[0], *create, TOKEN_FILE))["SecretID"]
+    request = ["-d", body, "rollcall:8500/v1/agent/service/register"]
+    wait_output(pod, "curl", "-fsSXPUT", "-H", f"X-Consul-Token: {token}", *request)
     [entry] = until("web to pass", lambda: kube.servers()[0].get("/v1/health/service/web?passing"))
     assert entry["Service"]["Address"] == pod.address
 
@@ -63,14 +67,12 @@ def test_certificate_has_all_names_and_probes_present_it(kube):
     kube.wait_rolled_out()
     assert http_get(kube.servers()[0].address, 8501, "/v1/status/leader", https=True)[0] == 0
     pod = ready_pod(kube, "rollcall-sync")
-    assert "rollcall-0" in wait_output(pod, "rollcall", "members")
+    assert "k8s-prod" in wait_output(pod, "rollcall", "catalog", "nodes")
     suffixes = ["", ".default", ".default.svc", ".default.svc.cluster.local"]
     urls = [f"https://rollcall{kind}{end}:8501" for kind in ("", "-fallback") for end in suffixes]
     assert re.search(r"https://\S+", notes)[0] in urls
     for url in urls:
-        output(
-            pod, "env", "-u", "CONSUL_TLS_SERVER_NAME", "rollcall", "members", f"-http-addr={url}"
-        )
+        output(pod, "env", "-u", "CONSUL_TLS_SERVER_NAME", "rollcall", "ready", f"-http-addr={url}")
 
 
 def test_dependency_leaves_its_names_to_the_parent_chart(kube, tmp_path):
@@ -115,8 +117,6 @@ def test_agents_fit_a_quota_have_their_zone_and_outlast_the_servers(kube):
 
 def test_agents_with_the_key_of_a_removed_release_are_not_ready(kube):
     def install():
-        key = f"--from-literal=encrypt={kube.shell('rollcall keygen').strip()}"
-        kube.kubectl("create", "secret", "generic", "rollcall", key)
         kube.install({"replicas": 1, "client": {"enabled": True}})
         kube.wait_rolled_out()
 

@@ -26,6 +26,7 @@ def apply_manifest(kube, *replacements):
     for old, new in [('"log_json"', '"dead_server_timeout": "10s", "log_json"'), *replacements]:
         assert old in text
         text = text.replace(old, new)
+    kube.follow_guide("### Use your own Secret")
     kube.kubectl("apply", "-f", "-", stdin=text)
     kube.start_load()
 

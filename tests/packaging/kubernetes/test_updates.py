@@ -7,6 +7,7 @@ import pytest
 from tests.packaging.deploy.shipped import load_yaml, run
 from tests.packaging.kubernetes import secure_release
 from tests.packaging.kubernetes.cluster import CHART, LEADER, TIMEOUT_S
+from tests.packaging.kubernetes.pod import http_get
 from tests.support.harness import ROOT, until
 from tests.support.pki import Pki
 from tests.system.kubernetes.sync import RULES
@@ -75,6 +76,8 @@ def test_previous_release_is_upgraded_and_rolled_back(kube, previous_chart, valu
     with kube.step("upgrade"):
         kube.upgrade()
     assert old_image not in {pod.container["image"] for pod in kube.servers()}
+    assert "rollcall-credentials" not in kube.names("secrets")
+    assert all(pod.get("/v1/kv/load/?keys") for pod in kube.servers())  # without a token
     with kube.step("rollback"):
         kube.helm("rollback", "rollcall")
     assert {pod.container["image"] for pod in kube.servers()} == {old_image}
@@ -87,6 +90,23 @@ def test_previous_release_is_upgraded_and_rolled_back(kube, previous_chart, valu
         kube.helm("rollback", "rollcall")
     assert identities(kube) == before
     kube.assert_one_complete_cluster()
+
+
+def test_guide_secures_an_earlier_release(kube, previous_chart):
+    kube.install(AGENTS, previous_chart)
+    kube.start_load()
+    kube.wait_agents()
+    kube.load.stop()
+    kube.helm("uninstall", "rollcall")
+    assert "Secure an earlier release" in kube.install(AGENTS)  # on the same volumes
+    kube.wait_rolled_out()
+    kube.follow_guide("### Use your own Secret")
+    kube.follow_guide("### Secure an earlier release")
+    kube.wait_rolled_out()
+    kube.wait_agents()
+    kube.assert_one_complete_cluster()
+    for pod in kube.servers() + kube.agents():
+        assert http_get(pod.address, 8500, "/v1/kv/load/0/1")[0] == 403
 
 
 def test_sync_of_release_0_2_keeps_node_ports_and_gets_a_token_file(kube, chart_0_2):
@@ -129,7 +149,7 @@ def test_misspelled_setting_does_not_reach_the_other_pods(kube):
     kube.upgrade()
     assert len([name for name in kube.names("secrets") if "-config-" in name]) == 1
     kube.helm("uninstall", "rollcall")
-    assert kube.names("secrets") == ["own"]
+    assert kube.names("secrets") == ["own", "rollcall-credentials"]
 
 
 def wrong_datacenter(kube):
@@ -139,7 +159,8 @@ def wrong_datacenter(kube):
 def wrong_encryption_key(kube):
     def values():
         key = {"name": "ROLLCALL_ENCRYPT", "value": kube.shell("rollcall keygen").strip()}
-        return {"env": [key], "config": {"disable_keyring_file": True}}
+        config = {"disable_keyring_file": True}
+        return {"env": [key], "config": config, "credentials": {"enabled": False}}
 
     return values(), values()
 
@@ -224,4 +245,5 @@ def test_readme_adds_tls_to_a_running_release(kube):
     kube.wait_rolled_out()
     ports = kube.get("service", "rollcall")["spec"]["ports"]
     assert sorted(port["name"] for port in ports) == ["dns", "dns-tcp", "https"]
-    assert kube.follow("kubectl exec rollcall-0 -- rollcall members").count("alive") == 3
+    members = "rollcall members -token-file=/etc/rollcall/credentials/management-token"
+    assert kube.follow(f"kubectl exec rollcall-0 -- {members}").count("alive") == 3

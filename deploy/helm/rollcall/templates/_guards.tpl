@@ -26,7 +26,7 @@
 {{- define "rollcall.checkSettings" }}
 {{- $fixed := dict "node_name" list "advertise_addr" list "client_addr" (list "0.0.0.0" "::") "data_dir" (list "/var/lib/rollcall") }}
 {{- with .replicas }}
-{{- $_ := merge $fixed (dict "server" (list "true") "bootstrap_strict" (list "true") "bootstrap_expect" (list (toString .))) }}
+{{- $_ := merge $fixed (dict "server" (list "true") "bootstrap_expect" (list (toString .))) }}
 {{- end }}
 {{- range $key, $value := .config }}
 {{- if and (hasKey $fixed $key) (not (kindIs "invalid" $value)) (not (has (toString $value) (get $fixed $key))) }}

@@ -115,11 +115,11 @@ server for most of a minute.
 {{- end }}
 
 {{- /*
-The variables with which a `rollcall` command in another pod reaches the servers. Arguments: the context, and the name
-of the token's Secret, which can be empty.
+The variables with which a `rollcall` command in another pod reaches the servers. Arguments: the context, and the
+decoded result of rollcall.token.
 */}}
 {{- define "rollcall.apiEnv" }}
-{{- $tokenSecret := index . 1 }}
+{{- $token := index . 1 }}
 {{- with index . 0 }}
 {{- $api := .Values.api | default dict -}}
 - {name: ROLLCALL_HTTP_ADDR, value: {{ include "rollcall.apiAddresses" . | quote }}}
@@ -138,7 +138,7 @@ of the token's Secret, which can be empty.
 {{- fail "api.clientSecret is required, because the servers verify client certificates; set it to a Secret with tls.crt and tls.key" }}
 {{- end }}
 {{- end }}
-{{- if $tokenSecret }}
+{{- if $token }}
 - {name: ROLLCALL_HTTP_TOKEN_FILE, value: /etc/rollcall/api/token}
 {{- end }}
 {{- end }}
@@ -158,7 +158,7 @@ The volume with the files of rollcall.apiEnv, or empty. It has the same argument
 {{- $sources = append $sources (dict "secret" (dict "name" . "items" $items)) }}
 {{- end }}
 {{- with index . 1 }}
-{{- $sources = append $sources (dict "secret" (dict "name" . "items" (list (dict "key" "token" "path" "token")))) }}
+{{- $sources = append $sources (dict "secret" (dict "name" .name "items" (list (dict "key" .key "path" "token")))) }}
 {{- end }}
 {{- with $sources -}}
 - name: api

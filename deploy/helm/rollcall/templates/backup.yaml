@@ -8,7 +8,9 @@
 {{- end }}
 {{- $labels := include "rollcall.labels" (list . "rollcall-backup") | fromYaml }}
 {{- $resources := $backup.resources | default (dict "requests" (dict "cpu" "10m" "memory" "64Mi") "limits" (dict "memory" "512Mi")) }}
-{{- $apiVolume := include "rollcall.apiVolume" (list . $backup.tokenSecret) }}
+{{- /* A snapshot needs acl:write, so no narrower token exists. */}}
+{{- $token := include "rollcall.token" (list . $backup.tokenSecret "management-token") | fromJson }}
+{{- $apiVolume := include "rollcall.apiVolume" (list . $token) }}
 {{- /* The AWS CLI writes a cache below HOME. */}}
 {{- $env := list (dict "name" "HOME" "value" "/tmp") }}
 {{- range $upload.env }}
@@ -70,7 +72,7 @@ spec:
               env:
                 - name: POD_NAME
                   valueFrom: {fieldRef: {fieldPath: metadata.name}}
-                {{- include "rollcall.apiEnv" (list . $backup.tokenSecret) | nindent 16 }}
+                {{- include "rollcall.apiEnv" (list . $token) | nindent 16 }}
               securityContext: {{- include "rollcall.containerSecurityContext" . | nindent 16 }}
               resources: {{- toYaml $resources | nindent 16 }}
               volumeMounts:

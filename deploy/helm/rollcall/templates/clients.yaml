@@ -17,6 +17,7 @@
 {{- /* A replaced pod can take longer than a restart. Its node then turns critical, but is not removed. */}}
 {{- $_ := set $config "leave_on_terminate" false }}
 {{- $_ := set $config "advertise_reconnect_timeout" "1h" }}
+{{- $tokens := include "rollcall.tokens" . }}
 {{- $tls := and .Values.tls.secret (ne (.Values.tls.servers | default "require") "accept") }}
 {{- if not $hasServers }}
 {{- $tls = $client.caSecret }}
@@ -98,6 +99,10 @@ spec:
             {{- if $hasServers }}
             - -retry-join={{ $fullname }}-servers
             {{- end }}
+            {{- if $tokens }}
+            - -default=acl.tokens.agent=@/etc/rollcall/credentials/agent-token
+            - -default=acl.tokens.dns=@/etc/rollcall/credentials/agent-token
+            {{- end }}
             {{- if not $ownZone }}
             - -hcl=locality { zone = "$(NODE_ZONE)" }
             {{- end }}
@@ -111,8 +116,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - name: HOST_IP
               valueFrom: {fieldRef: {fieldPath: status.hostIP}}
-            - name: ROLLCALL_ENCRYPT
-              valueFrom: {secretKeyRef: {name: {{ quote $fullname }}, key: encrypt, optional: true}}
+            {{- include "rollcall.encryptVariable" . | nindent 12 }}
           ports:
             - {name: http, containerPort: 8500, hostPort: 8500}
             - {name: dns, containerPort: 8600, hostPort: 8600, protocol: UDP}
@@ -134,6 +138,9 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/rollcall}
             - {name: config, mountPath: /etc/rollcall.d, readOnly: true}
+            {{- if $tokens }}
+            - {name: credentials, mountPath: /etc/rollcall/credentials, readOnly: true}
+            {{- end }}
             {{- if $tls }}
             - {name: tls, mountPath: /etc/rollcall/tls, readOnly: true}
             {{- end }}
@@ -143,6 +150,9 @@ spec:
             path: {{ $client.dataPath | default "/var/lib/rollcall-agent" | quote }}
             type: DirectoryOrCreate
         {{- include "rollcall.settingsVolume" $settings | nindent 8 }}
+        {{- with $tokens }}
+        {{- include "rollcall.credentialsVolume" (list . (list "agent-token")) | nindent 8 }}
+        {{- end }}
         {{- if $tls }}
         - name: tls
           secret: {secretName: {{ quote $client.caSecret }}, items: [{key: ca.crt, path: ca.crt}]}

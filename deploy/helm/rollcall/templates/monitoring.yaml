@@ -32,8 +32,8 @@ spec:
         keySecret: {name: {{ quote . }}, key: tls.key}
         {{- end }}
       {{- end }}
-      {{- with $monitor.tokenSecret }}
-      authorization: {credentials: {name: {{ quote . }}, key: token}}
+      {{- with include "rollcall.token" (list $ $monitor.tokenSecret "monitor-token") | fromJson }}
+      authorization: {credentials: {name: {{ quote .name }}, key: {{ .key }}}}
       {{- end }}
       relabelings: # a pod's name is stable, but its address is not
         - {sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance}

@@ -10,6 +10,15 @@
 {{- /* A stopping pod serves requests until the Service has removed it. A pod that does not return was scaled down. */}}
 {{- $_ := set $config "performance" (dict "leave_drain_time" "5s") }}
 {{- $_ := set $config "leave_after_terminate" true }}
+{{- $credentials := include "rollcall.credentials" . }}
+{{- /* The settings that are read from the credentials, with their keys. */}}
+{{- $secretSettings := ternary dict (dict "encrypt_servers" "encrypt-servers") (empty $credentials) }}
+{{- if include "rollcall.tokens" . }}
+{{- $_ := set $config "acl" (dict "enabled" true "default_policy" "deny") }}
+{{- $_ := set $secretSettings "acl.tokens.initial_management" "management-token" }}
+{{- /* DNS only reads names, so this token grants it no more than builtin/dns. */}}
+{{- $_ := set $secretSettings "acl.tokens.dns" "management-token" }}
+{{- end }}
 {{- /* `helm upgrade --reuse-values` passes the previous release's values, which can lack newer keys. */}}
 {{- $tls := merge (dict) .Values.tls (dict "servers" "require" "http" false) }}
 {{- $service := .Values.service | default dict }}
@@ -132,6 +141,10 @@ kind: StatefulSet
 metadata:
   name: {{ quote $name }}
   labels: {{- toYaml $labels | nindent 4 }}
+  {{- with $credentials }}
+  annotations:
+    rollcall/credentials: {{ quote . }}
+  {{- end }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ $name }}-servers
@@ -203,7 +216,6 @@ spec:
             - agent
             - -server
             - -bootstrap-expect=$(SERVERS)
-            - -bootstrap-strict # a new pod never starts a second cluster
             - -node=$(POD_NAME)
             - -advertise=$(POD_IP)
             {{- if contains "DualStack" ($service.ipFamilyPolicy | default "") }}
@@ -215,6 +227,9 @@ spec:
             - -config-dir=/etc/rollcall.d
             - -retry-join={{ $name }}-0.{{ $name }}-servers
             - -retry-join={{ $name }}-servers # resolves to all pods
+            {{- range $setting, $key := $secretSettings }}
+            - -default={{ $setting }}=@/etc/rollcall/credentials/{{ $key }}
+            {{- end }}
           env:
             {{- /* A variable in the value `env` replaces the chart's, because server-side apply rejects a repeated name. */}}
             {{- $replaced := dict }}
@@ -234,9 +249,7 @@ spec:
               valueFrom: {configMapKeyRef: {name: {{ quote $name }}, key: servers}}
             {{- end }}
             {{- if not $replaced.ROLLCALL_ENCRYPT }}
-            # The cluster encryption key. Without it, any pod that can reach port 8300 can join as a server.
-            - name: ROLLCALL_ENCRYPT
-              valueFrom: {secretKeyRef: {name: {{ quote $name }}, key: encrypt, optional: true}}
+            {{- include "rollcall.encryptVariable" . | nindent 12 }}
             {{- end }}
             {{- if eq $http.scheme "HTTPS" }}
             # These variables configure the `rollcall` command inside the container.
@@ -301,6 +314,9 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/rollcall}
             - {name: config, mountPath: /etc/rollcall.d, readOnly: true}
+            {{- if $credentials }}
+            - {name: credentials, mountPath: /etc/rollcall/credentials, readOnly: true}
+            {{- end }}
             {{- if .Values.tls.secret }}
             - {name: tls, mountPath: /etc/rollcall/tls, readOnly: true}
             {{- end }}
@@ -309,6 +325,9 @@ spec:
             {{- end }}
       volumes:
         {{- include "rollcall.settingsVolume" $settings | nindent 8 }}
+        {{- with $credentials }}
+        {{- include "rollcall.credentialsVolume" (list . (values $secretSettings | uniq | sortAlpha)) | nindent 8 }}
+        {{- end }}
         {{- if .Values.tls.secret }}
         - name: tls
           secret: {secretName: {{ quote .Values.tls.secret }}, defaultMode: 0440}

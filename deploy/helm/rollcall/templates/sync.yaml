@@ -5,6 +5,7 @@
 {{- $name := printf "%s-sync" (include "rollcall.fullname" .) }}
 {{- $role := printf "%s:%s" $name .Release.Namespace }}
 {{- $labels := include "rollcall.labels" (list . "rollcall-sync") }}
+{{- $token := include "rollcall.token" (list . $sync.tokenSecret "sync-token") | fromJson }}
 {{- $resources := dict "requests" (dict "cpu" "10m" "memory" "32Mi") "limits" (dict "memory" "256Mi") }}
 apiVersion: v1
 kind: ServiceAccount
@@ -115,7 +116,7 @@ spec:
             {{- with $sync.expireAfter }}
             - -expire-after={{ . }}
             {{- end }}
-          env: {{- include "rollcall.apiEnv" (list . $sync.tokenSecret) | nindent 12 }}
+          env: {{- include "rollcall.apiEnv" (list . $token) | nindent 12 }}
           # A later outage of Kubernetes or Rollcall must not restart the pod, so there is no other probe.
           startupProbe:
             exec: {command: [rollcall, kubernetes, status, -cluster={{ $cluster }}, -ready]}
@@ -124,7 +125,7 @@ spec:
             failureThreshold: 900
           securityContext: {{- include "rollcall.containerSecurityContext" . | nindent 12 }}
           resources: {{- toYaml ($sync.resources | default $resources) | nindent 12 }}
-          {{- with include "rollcall.apiVolume" (list . $sync.tokenSecret) }}
+          {{- with include "rollcall.apiVolume" (list . $token) }}
           volumeMounts: [{name: api, mountPath: /etc/rollcall/api, readOnly: true}]
       volumes: {{- . | nindent 8 }}
           {{- end }}
