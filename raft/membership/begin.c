@@ -178,7 +178,7 @@ static bool begin_has_asked(struct repl *repl, const struct forming *forming)
         *found_ms = forming->n == 0 ? 0 : *found_ms != 0 ? *found_ms : core_now_ms(repl);
         return *found_ms != 0 && peers_asked_since(repl->peers, *found_ms);
     }
-    const uint64_t since_ms = peers_asked_all(repl->peers, PEERS_RESPONDED);
+    const uint64_t since_ms = peers_asked_all(repl->peers);
     return since_ms != 0 && core_now_ms(repl) >= since_ms + (forming->n > 1 ? 0 : ALONE_MS);
 }
 

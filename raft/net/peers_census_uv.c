@@ -19,12 +19,10 @@ enum { CENSUS_PAUSE_MS = 500 };
 
 static void census_go_on(struct peers *p);
 
-void census_note(struct census *census, enum peers_outcome outcome)
+void census_note_failure(struct census *census)
 {
-    census->worst = outcome > census->worst ? outcome : census->worst;
-    for (unsigned i = 0; i < outcome; i++) {
-        census->since_ms[i] = 0;
-    }
+    census->has_failure = true;
+    census->since_ms = 0;
 }
 
 static void on_asked(void *arg, int status, const char *text)
@@ -32,8 +30,8 @@ static void on_asked(void *arg, int status, const char *text)
     struct peers *p = arg;
     (void)text; /* the row has it */
     assert(p->census.asked > 0);
-    if (status != 0) { /* dial_failed() has noted the cause of a failed connection */
-        census_note(&p->census, status == E_FULL ? PEERS_OCCUPIED : PEERS_ABSENT);
+    if (status != 0) {
+        census_note_failure(&p->census);
     }
     if (--p->census.asked == 0) {
         census_go_on(p);
@@ -69,7 +67,7 @@ static void census_ask(struct peers *p, struct addrinfo *all, uint16_t port)
             continue;
         }
         if (n++ == PEERS_MAX) {
-            census_note(&p->census, PEERS_OCCUPIED); /* nobody can know them all */
+            census_note_failure(&p->census); /* nobody can know them all */
             return;
         }
         sockaddr_set_port(a->ai_addr, port);
@@ -88,7 +86,7 @@ static void on_census_resolved(uv_getaddrinfo_t *req, int status, struct addrinf
         int rc = address_parse(p, census->names[census->next++], &a);
         if (status != 0 || rc != 0 || all == NULL) {
             refusal_renew_all(census);
-            census_note(census, status == UV_EAI_NONAME ? PEERS_ABSENT : PEERS_UNREACHABLE);
+            census_note_failure(census);
         } else {
             census_ask(p, all, a.port);
         }
@@ -103,14 +101,14 @@ static void on_census_resolved(uv_getaddrinfo_t *req, int status, struct addrinf
 static void census_end_round(struct census *census)
 {
     uint64_t now_ms = clock_mono_ms();
-    for (unsigned i = census->worst; i < PEERS_OCCUPIED; i++) {
-        census->since_ms[i] = census->since_ms[i] == 0 ? now_ms : census->since_ms[i];
+    if (!census->has_failure && census->since_ms == 0) {
+        census->since_ms = now_ms;
     }
     census->round++;
     census->completed_ms = census->began_ms;
     census->next = 0;
     census->sources_asked = false;
-    census->worst = PEERS_RESPONDED;
+    census->has_failure = false;
     census->due_ms = now_ms + CENSUS_PAUSE_MS;
 }
 
@@ -141,7 +139,7 @@ static void census_go_on(struct peers *p)
         census->resolving = true;
         p->pending++;
     } else { /* without memory: the next round tries again */
-        census_note(census, PEERS_OCCUPIED);
+        census_note_failure(census);
         census_end_round(census);
     }
 }
@@ -152,15 +150,14 @@ void census_add(struct peers *p, const char *name)
     (void)snprintf(p->census.names[p->census.n++], WIRE_ADDRESS, "%s", name); /* it fits */
 }
 
-uint64_t peers_asked_all(struct peers *p, enum peers_outcome worst)
+uint64_t peers_asked_all(struct peers *p)
 {
-    assert(worst < PEERS_OCCUPIED);
     assert(owner_is_here(&p->owner));
     struct census *census = &p->census;
     if (!census->resolving && census->asked == 0 && clock_mono_ms() >= census->due_ms) {
         census_go_on(p);
     }
-    return census->since_ms[worst];
+    return census->since_ms;
 }
 
 bool peers_asked_since(struct peers *p, uint64_t since_ms)

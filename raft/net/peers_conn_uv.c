@@ -75,9 +75,6 @@ void peers_conn_failed(struct conn *c, int status, const char *text)
     if (r != NULL && outgoing) {
         r->pub.dial_failed = c->state == CONN_DIALING;
     }
-    if (r != NULL && !list_empty(&r->joins) && outgoing && c->state != CONN_DIALING && !was_open) {
-        census_note(&p->census, PEERS_OCCUPIED);
-    }
     const bool is_tls_error = status == E_PROTO && c->link.why.text[0] != '\0';
     const bool is_rejected = sys == 0 && (status == E_DENIED || status == E_EXISTS || is_tls_error);
     if (c->probed_id != 0) {

@@ -87,9 +87,6 @@ void dial_failed(struct peers *p, struct row *r, int status, int sys, const char
     r->suspect = false;
     r->tries++;
     wait_again(p, r, now_ms);
-    if (!list_empty(&r->joins) && sys != ECONNREFUSED) {
-        census_note(&p->census, PEERS_UNREACHABLE);
-    }
     dial_joins_end(p, r, status, text);
     (void)snprintf(r->pub.why, sizeof r->pub.why, "%s", text); /* may be cut: it is for the eye */
     if ((r->wanted || id != 0) && peers_may_log(p, PEERS_LOG_DIAL, r->pub.address, now_ms)) {

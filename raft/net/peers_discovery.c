@@ -15,7 +15,7 @@ struct join_source {
     struct join_source *next;
     struct peers *peers;
     struct discovery *discovery;
-    enum peers_outcome outcome; /* of the last lookup */
+    bool is_complete; /* the last lookup has returned all addresses */
     unsigned count;
     char addresses[DISCOVERY_ADDRESSES_MAX][WIRE_ADDRESS]; /* of the last result that had any */
 };
@@ -53,24 +53,10 @@ static void source_add_address(struct join_source *source, const struct discover
     }
 }
 
-static enum peers_outcome source_outcome_of(int status)
-{
-    switch (status) {
-        case 0:
-            return PEERS_RESPONDED;
-        case E_NOTFOUND:
-            return PEERS_ABSENT;
-        case E_TOOBIG: /* an omitted address may belong to a cluster */
-            return PEERS_OCCUPIED;
-        default:
-            return PEERS_UNREACHABLE;
-    }
-}
-
 static void source_on_result(void *arg, const struct discovery_result *result)
 {
     struct join_source *source = arg;
-    source->outcome = source_outcome_of(result->status);
+    source->is_complete = result->status == 0;
     if (result->count == 0) {
         return;
     }
@@ -92,8 +78,7 @@ int sources_add(struct peers *p, const char *entry, struct errmsg *e)
         return err_set(e, E_NOMEM, "cannot set up the discovery of join addresses");
     }
     /* A server must not bootstrap before the first result. */
-    *source = (struct join_source){
-        .next = p->sources, .peers = p, .discovery = discovery, .outcome = PEERS_OCCUPIED};
+    *source = (struct join_source){.next = p->sources, .peers = p, .discovery = discovery};
     p->sources = source;
     return 0;
 }
@@ -112,7 +97,9 @@ void sources_step(struct peers *p)
 void sources_ask(struct peers *p, void (*ask)(struct peers *p, const char *address))
 {
     for (const struct join_source *source = p->sources; source != NULL; source = source->next) {
-        census_note(&p->census, source->outcome);
+        if (!source->is_complete) {
+            census_note_failure(&p->census);
+        }
         for (unsigned i = 0; i < source->count; i++) {
             ask(p, source->addresses[i]);
         }

@@ -138,8 +138,8 @@ struct census {
     unsigned asked;                    /* joins that have no answer yet */
     bool sources_asked;                /* in this round */
     bool resolving;                    /* a name is being looked up */
-    enum peers_outcome worst;          /* in this round so far */
-    uint64_t since_ms[PEERS_OCCUPIED]; /* the results of peers_asked_all() */
+    bool has_failure;                  /* in this round so far */
+    uint64_t since_ms;                 /* the result of peers_asked_all() */
     uint64_t due_ms;                   /* when the next round begins */
     uint64_t round;                    /* the number of completed rounds */
     uint64_t began_ms;                 /* the start of this round */
@@ -311,8 +311,8 @@ void dial_joins_end(struct peers *p, struct row *r, int status, const char *text
 
 /* @name, "host:port", is one of those to be asked. At most PEERS_MAX. */
 void census_add(struct peers *p, const char *name);
-/* Records the outcome of an address in the current round. */
-void census_note(struct census *census, enum peers_outcome outcome);
+/* Records that a join address has not responded in the current round. */
+void census_note_failure(struct census *census);
 
 /* ---- peers_discovery.c ---- */
 
@@ -320,7 +320,7 @@ void census_note(struct census *census, enum peers_outcome outcome);
 int sources_add(struct peers *p, const char *entry, struct errmsg *e);
 /* Starts the lookups that are needed and due. */
 void sources_step(struct peers *p);
-/* Notes the outcome of each entry's last lookup in the census, and calls @ask for its addresses. */
+/* Notes a failed lookup of an entry in the census, and calls @ask for each entry's addresses. */
 void sources_ask(struct peers *p, void (*ask)(struct peers *p, const char *address));
 /* Cancels all lookups and frees the entries. */
 void sources_close(struct peers *p);

@@ -152,18 +152,10 @@ void peers_join(struct peers *p,
                 const char *address,
                 void (*done)(void *arg, int status, const char *text),
                 void *arg);
-/* The result of asking a join address, from the most to the least certain that it has no cluster.
- */
-enum peers_outcome {
-    PEERS_RESPONDED,   /* this server, or one that accepts us and reports its cluster */
-    PEERS_ABSENT,      /* the connection is refused, or the name does not exist */
-    PEERS_UNREACHABLE, /* no connection for another reason: timeout, no route, no resolver */
-    PEERS_OCCUPIED     /* a program accepts the connection, but rejects us or does not respond */
-};
-/* Returns the time (clock_mono_ms()) since which no join address has had an outcome after @worst,
- * or 0 if one has. @worst is not PEERS_OCCUPIED. The addresses are asked in rounds, which calls of
+/* Returns the time (clock_mono_ms()) since which every join address has led to this server, or to
+ * one that accepts it. Returns 0 if one has not. The addresses are asked in rounds, which calls of
  * this function start. */
-uint64_t peers_asked_all(struct peers *p, enum peers_outcome worst);
+uint64_t peers_asked_all(struct peers *p);
 /* Returns true if every join address was asked at or after @since_ms, whatever the outcome.
  * Otherwise it starts such a round. */
 bool peers_asked_since(struct peers *p, uint64_t since_ms);

@@ -121,13 +121,13 @@ static uint64_t since_ms;
 
 static bool first_has_asked_all(void)
 {
-    since_ms = peers_asked_all(nodes[1].p, PEERS_RESPONDED);
+    since_ms = peers_asked_all(nodes[1].p);
     return since_ms != 0;
 }
 
 static bool first_misses_one(void)
 {
-    return peers_asked_all(nodes[1].p, PEERS_RESPONDED) == 0;
+    return peers_asked_all(nodes[1].p) == 0;
 }
 
 static void a_server_knows_whether_all_addresses_have_answered(void **state)
