@@ -137,7 +137,7 @@ enum {
     FEATURE_RESERVED_INDEXES = 15,    /* the servers skip an index that a client agent has shown */
 
     FEATURE_REVOKED_TOKENS = 16, /* a deleted token is not created again */
-    FEATURE_KEPT_HISTORY = 16,   /* history and undo copies survive a purge and a large restore */
+    FEATURE_KEPT_HISTORY = 16,   /* a purge removes only its rows from the undo copies */
     FEATURE_AGENT_SECRETS = 16,  /* the catalog has the hash of each client agent's secret */
 
     FEATURE_VERSION = 16 /* of this program: the highest value above */

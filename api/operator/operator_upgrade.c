@@ -62,7 +62,7 @@ static const struct {
     {FEATURE_RESERVED_INDEXES, "Indexes of client agents that stay valid after their restart"},
     {FEATURE_AGENT_SECRETS, "Nodes that no other agent can take over without their token"},
     {FEATURE_REVOKED_TOKENS, "Deleted tokens that stay deleted after a restore or a restart"},
-    {FEATURE_KEPT_HISTORY, "History and undo copies that survive a purge and a large restore"},
+    {FEATURE_KEPT_HISTORY, "Undo copies that survive a purge"},
 };
 
 /* Returns the release whose feature version is @version, or "". */

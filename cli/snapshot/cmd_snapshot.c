@@ -447,6 +447,10 @@ static void print_undo_hint(const struct restore_values *v, const json_t *undo)
         "  rollcall snapshot restore %s-undo=%s",
         object_str(undo, "Node"), object_str(undo, "Address"), object_str(undo, "Path"),
         v->kv_only ? "-kv-only " : "", object_str(undo, "ID"));
+    if (object_bool(undo, "History")) {
+        (void)cli_error("The earlier history is in that file, and returns with an undo%s.",
+                        v->kv_only ? " without -kv-only" : "");
+    }
     if (!object_bool(undo, "Complete")) {
         (void)cli_error("Warning: the saved state lacks the writes made while the restore ran.");
     }
