@@ -105,8 +105,7 @@ bool original_file_shows_copy(const char *dir)
         return false;
     }
     return file_load(dir, ORIGINAL_NAME, (char *)&stored, sizeof stored, &size, NULL) != 0 ||
-           size != sizeof stored || stored.inode != actual.inode ||
-           stored.born_ns != actual.born_ns;
+           size != sizeof stored || file_id_differs(stored, actual);
 }
 
 /* The rename is not synced. After a crash, the earlier file can only make the server wait again. */

@@ -80,10 +80,6 @@ int checkpoint_store(const char *dir, const struct checkpoint *c, struct errmsg 
                                            : err_set(e, E_NOMEM, "out of memory");
     buf_fini(&body);
     buf_fini(&all);
-    char path[FILE_PATH_SIZE];
-    if (rc == 0 && file_join(path, dir, NAME, NULL) == 0) {
-        file_mark_original(path);
-    }
     return rc;
 }
 

@@ -36,8 +36,7 @@ static int revert_to_checkpoint(struct reg *r, struct errmsg *e)
     }
     const struct file_id stored = c->id;
     rc = checkpoint_verify(r->dir, c, e);
-    r->storage->is_copy =
-        is_overwritten || c->id.inode != stored.inode || c->id.born_ns != stored.born_ns;
+    r->storage->is_copy = is_overwritten || file_id_differs(c->id, stored);
     return rc;
 }
 

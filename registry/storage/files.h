@@ -44,12 +44,11 @@ struct file_id {
     int64_t born_ns;
 };
 int file_identify(const char *path, struct file_id *out, struct errmsg *e);
+/* Returns true if @a and @b are known to be different files. */
+bool file_id_differs(struct file_id a, struct file_id b);
 
-/* Sets the modification time of @path to its birth time. The file must not be written again. After
- * a failure or a crash, file_is_overwritten() may return true for it. */
-void file_mark_original(const char *path);
-/* Returns true if the content of the marked file @path was replaced in place, as cp does. Returns
- * false if the file system has no birth times. */
+/* Returns true if the content of @path was replaced in place, as cp does, after file_store() had
+ * set its modification time to its birth time. Returns false without birth times. */
 bool file_is_overwritten(const char *path);
 
 #endif

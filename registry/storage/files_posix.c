@@ -82,21 +82,51 @@ int file_link(const char *from, const char *to, struct errmsg *e)
     return link(from, to) == 0 ? 0 : copy_file(from, to, e);
 }
 
+/* Returns true if @path has a birth time, which it stores in *@born, and a different mtime. */
+static bool modified_apart_from_birth(const char *path, struct timespec *born)
+{
+    const unsigned times = STATX_BTIME | STATX_MTIME;
+    struct statx st;
+    if (statx(AT_FDCWD, path, 0, times, &st) != 0 || (st.stx_mask & times) != times) {
+        return false;
+    }
+    *born = (struct timespec){.tv_sec = st.stx_btime.tv_sec, .tv_nsec = st.stx_btime.tv_nsec};
+    const bool known = born->tv_sec != 0 || born->tv_nsec != 0;
+    return known && (st.stx_mtime.tv_sec != born->tv_sec || st.stx_mtime.tv_nsec != born->tv_nsec);
+}
+
+static void file_mark_original(const char *path)
+{
+    struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}};
+    if (modified_apart_from_birth(path, &times[1])) {
+        (void)utimensat(AT_FDCWD, path, times, 0); /* it then passes for a copy */
+    }
+}
+
 int file_store(const char *dir, const char *name, struct slice bytes, struct errmsg *e)
 {
     char path[FILE_PATH_SIZE];
-    struct errmsg why;
-    int rc = file_join(path, dir, name, e);
+    char temporary[FILE_PATH_SIZE + sizeof ".tmp"];
+    const int rc = file_join(path, dir, name, e);
     if (rc != 0) {
         return rc;
     }
-    struct durable_file file = {.path = path};
-    rc = durable_replace(&file, bytes, &why);
-    if (rc != 0 && file.renamed) { /* either may be there after a crash */
+    struct durable_file file = {.path = path, .suffix = ".tmp"};
+    if (durable_prepare(&file, bytes) != 0) {
+        return file_fail(e, "write", path);
+    }
+    (void)snprintf(temporary, sizeof temporary, "%s%s", path, file.suffix); /* it fits */
+    file_mark_original(temporary); /* before the rename, so that no crash leaves it unmarked */
+    if (durable_commit(&file) == 0) {
+        return 0;
+    }
+    if (file.renamed) { /* either may be there after a crash */
+        struct errmsg why;
+        (void)file_fail(&why, "sync the directory of", path);
         log_fatal("registry", "Cannot replace a file, exiting: path=%s error=\"%s\"", path,
                   why.text);
     }
-    return rc == 0 ? 0 : err_set(e, rc, "%s", why.text);
+    return file_fail(e, "write", path);
 }
 
 int file_load(const char *dir,
@@ -149,25 +179,9 @@ int file_identify(const char *path, struct file_id *out, struct errmsg *e)
     return 0;
 }
 
-/* Returns true if @path has a birth time, which it stores in *@born, and a different mtime. */
-static bool modified_apart_from_birth(const char *path, struct timespec *born)
+bool file_id_differs(struct file_id a, struct file_id b)
 {
-    const unsigned times = STATX_BTIME | STATX_MTIME;
-    struct statx st;
-    if (statx(AT_FDCWD, path, 0, times, &st) != 0 || (st.stx_mask & times) != times) {
-        return false;
-    }
-    *born = (struct timespec){.tv_sec = st.stx_btime.tv_sec, .tv_nsec = st.stx_btime.tv_nsec};
-    const bool known = born->tv_sec != 0 || born->tv_nsec != 0;
-    return known && (st.stx_mtime.tv_sec != born->tv_sec || st.stx_mtime.tv_nsec != born->tv_nsec);
-}
-
-void file_mark_original(const char *path)
-{
-    struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}};
-    if (modified_apart_from_birth(path, &times[1])) {
-        (void)utimensat(AT_FDCWD, path, times, 0); /* a failure only causes a verification */
-    }
+    return a.inode != b.inode || (a.born_ns != 0 && b.born_ns != 0 && a.born_ns != b.born_ns);
 }
 
 bool file_is_overwritten(const char *path)

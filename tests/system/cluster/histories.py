@@ -77,11 +77,13 @@ def restore(node):
 
 
 def restore_volume(node):
-    """Restore the backup as a volume snapshot would, which a server cannot recognize as a copy.
-
-    The other servers must be stopped. One start makes the store accept the files as its own.
-    """
+    """Restore the backup as a volume snapshot would, which a server cannot recognize as a copy."""
     restore(node)
+    accept_copy(node)
+
+
+def accept_copy(node):
+    """Make a server take its copied files for the originals. The other servers must be stopped."""
     start(node)
     node.wait_listening()
     kill(node)

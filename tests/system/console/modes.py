@@ -4,6 +4,7 @@ import shutil
 
 from tests.support.browser import element
 from tests.support.harness import Server, until
+from tests.system.cluster.histories import accept_copy
 
 # one_down: two of three servers run. no_leader: one of three servers runs.
 MODES = ["healthy", "one_down", "no_leader"]
@@ -52,6 +53,7 @@ class DegradedCluster:
         for server in self.pair:
             server.wipe()
             shutil.copytree(server.directory / "initial", server.data_dir)
+            accept_copy(server)
         self.start()
 
     def lose_quorum(self):
