@@ -631,7 +631,7 @@ const struct api_endpoint api_endpoints[] = {
     {.pattern = "/v1/x/kv-history/",
      .on_client = ON_CLIENT_FORWARDED,
      .authorize = AUTHORIZE_OWN,
-     .write_params = "",
+     .write_params = "recurse",
      .flags = CONSOLE | API_TAIL,
      .missing = "Missing key name",
      READ(kv_history_find, kv_history_render),

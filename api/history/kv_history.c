@@ -69,7 +69,8 @@ static void kv_history_render_keys(struct api_req *r, struct buf *out)
         kv_history_list_key(&list, change.exists ? change.after.kv.key : change.before.kv.key);
     }
     reg_changelog_end(log);
-    json_emit(&list.json, "],Complete:?}", J_BOOL(list.complete));
+    json_emit(&list.json, "],Complete:?,CanRecurse:?}", J_BOOL(list.complete),
+              J_BOOL(reg_feature_version(r->server->store) >= FEATURE_KEPT_HISTORY));
     hash_map_fini(&list.seen);
 }
 

@@ -1,4 +1,5 @@
 /* DELETE /v1/x/kv-history/KEY erases the earlier values of a key, and keeps its current value.
+ * With ?recurse, it does so for all keys below a prefix, which must have been deleted.
  * DELETE /v1/x/who/ACCESSOR erases the earlier descriptions of a token.
  *
  * Both start an erasure of the servers' files (api/endpoints/erasure.h). The response for a key
@@ -51,21 +52,34 @@ static void on_applied(struct api_req *r, int status, const struct reg_result *r
         api_reply_proposal_error(r, status, result);
         return;
     }
-    if (verb == REG_HISTORY_ERASE_KEY || verb == REG_HISTORY_ERASE_TOKEN) {
+    if (verb == REG_HISTORY_ERASE_KEY || verb == REG_HISTORY_ERASE_TOKEN ||
+        verb == REG_HISTORY_ERASE_PREFIX) {
         request->index = result->index;
     }
     propose_next(r);
+}
+
+static bool purged_key_exists(struct api_req *r, const struct reg_purge *purge)
+{
+    struct reg_iter keys;
+    struct reg_kv current;
+    if (!purge->is_prefix) {
+        return !purge->is_token && reg_kv_find(r->reader, purge->name, &current);
+    }
+    reg_kvs(r->reader, &keys, purge->name, slice_of(NULL, 0));
+    const bool exists = reg_kvs_next(&keys, &current);
+    reg_iter_end(&keys);
+    return exists;
 }
 
 static void propose_next(struct api_req *r)
 {
     struct purge_request *request = r->user;
     const bool is_token = request->purge.is_token;
-    struct reg_kv current;
     reg_read_begin(r->reader);
     const int rc =
         reg_purge_next(r->reader, &request->purge, reg_feature_version(r->server->store));
-    request->key_exists = !is_token && reg_kv_find(r->reader, r->tail, &current);
+    request->key_exists = purged_key_exists(r, &request->purge);
     reg_read_end(r->reader);
     if (rc == 0) {
         struct buf *command = api_buf(r);
@@ -74,6 +88,10 @@ static void propose_next(struct api_req *r)
             api_log_as(r, "Purged key history", "key", r->tail);
         }
         api_propose(r, command, on_applied);
+    } else if (rc == E_BUSY && request->purge.is_prefix && request->key_exists) {
+        api_reply_error(r, 409,
+                        "The prefix was not purged, because it has a current key. Stop the clients "
+                        "that write there, and run `rollcall kv purge -recurse`");
     } else if (rc == E_BUSY) {
         api_set_header(r, "Retry-After", SLICE_LIT("1"));
         api_reply_error(r, 503,
@@ -92,19 +110,24 @@ static void propose_next(struct api_req *r)
 
 static void start_purge(struct api_req *r, bool is_token)
 {
-    if (reg_feature_version(r->server->store) < FEATURE_HISTORY) {
+    const bool is_prefix = !is_token && api_flag(r, "recurse");
+    if (reg_feature_version(r->server->store) <
+        (is_prefix ? FEATURE_KEPT_HISTORY : FEATURE_HISTORY)) {
         api_reply_error(r, 503, "Purging history is unavailable until all servers are upgraded");
         return;
     }
     struct purge_request *request = api_alloc(r, sizeof *request);
-    request->purge = (struct reg_purge){.is_token = is_token, .name = r->tail};
+    request->purge =
+        (struct reg_purge){.is_token = is_token, .is_prefix = is_prefix, .name = r->tail};
     r->user = request;
     api_await_fresh(r, false, propose_next);
 }
 
 void kv_history_delete(struct api_req *r)
 {
-    if (api_allowed(r, ACL_KEY, r->tail, ACL_WRITE)) {
+    if (api_flag(r, "recurse") && r->acl != NULL && !acl_check_tree(r->acl, r->tail)) {
+        api_reply_denied(r, api_denial_tree(r, r->tail, ACL_WRITE));
+    } else if (api_allowed(r, ACL_KEY, r->tail, ACL_WRITE)) {
         start_purge(r, false);
     }
 }

@@ -23,7 +23,7 @@ static const struct flag purge_flags[] = {
      "Succeed even if a key has no value and no history. Use it to repeat a purge after the "
      "history has expired, or if history is disabled."},
     {"recurse", FLAG_BOOL, offsetof(struct purge_values, recurse), NULL,
-     "Purge all keys that start with each KEY, including deleted keys in the server's history. "
+     "Purge all keys that start with each KEY, including deleted keys. "
      "This requires write permission for the whole prefix."},
     {"timeout", FLAG_STRING, offsetof(struct purge_values, timeout), "duration",
      "How long to wait for the servers to erase their files. The default is 10m. The erasure "
@@ -126,6 +126,7 @@ struct purge {
 /* One argument of the command. */
 struct purge_target {
     const json_t *keys; /* with -recurse, in base64 */
+    bool can_recurse;   /* the cluster supports the purge of a prefix */
     size_t n_purged;
 };
 
@@ -194,23 +195,39 @@ static bool purge_target(struct purge *purge, struct purge_target *target, const
     return ok;
 }
 
-/* Returns the current and deleted keys below @prefix, or NULL after it has printed an error. */
-static const json_t *list_keys(struct cli_call *call, const char *prefix)
+/* Purges the keys below @prefix that the listing lacks, because they are only in an undo copy or in
+ * another server's history. Returns false after an error. */
+static bool purge_unlisted(struct purge *purge, const char *prefix)
+{
+    cli_release(purge->call, purge->mark);
+    struct cli_request *q = key_request(purge->call, "DELETE", true, slice_str(prefix));
+    cli_param_if(q, true, "recurse");
+    if (!cli_send(q, "Error! Deleted the keys below %s, but failed purging their history",
+                  prefix)) {
+        return false;
+    }
+    purge->erasure = json_object_get(cli_json(q), "Erasure");
+    return true;
+}
+
+/* Lists the current and deleted keys below @prefix. Returns false after an error. */
+static bool list_keys(struct cli_call *call, struct purge_target *target, const char *prefix)
 {
     struct cli_request *q = cli_get(call, "/v1/x/kv-history/%s", prefix);
     cli_param_if(q, true, "keys");
     if (!cli_send(q, "Error! Nothing was purged. Failed listing %s", prefix)) {
-        return NULL;
+        return false;
     }
-    const json_t *keys = json_object_get(q->json, "Keys");
-    if (keys == NULL) {
+    target->keys = json_object_get(q->json, "Keys");
+    target->can_recurse = object_bool(q->json, "CanRecurse");
+    if (target->keys == NULL) {
         (void)cli_error("Error! Nothing was purged. Upgrade the server to use -recurse.");
     } else if (!object_bool(q->json, "Complete")) {
         (void)cli_error("Error! Nothing was purged. %s has too many keys: use longer prefixes.",
                         prefix);
-        return NULL;
+        return false;
     }
-    return keys;
+    return target->keys != NULL;
 }
 
 /* Prints the result for one argument after the erasure, and returns the exit status. */
@@ -242,14 +259,15 @@ static int purge_arguments(struct cli_call *call, int64_t timeout_ns)
     const struct purge_values *values = call->values;
     struct purge_target *targets = cli_alloc(call, (size_t)call->n_args * sizeof *targets, free);
     for (int i = 0; values->recurse && i < call->n_args; i++) {
-        targets[i].keys = list_keys(call, kv_key_arg(call, i));
-        if (targets[i].keys == NULL) {
+        if (!list_keys(call, &targets[i], kv_key_arg(call, i))) {
             return 1;
         }
     }
     struct purge purge = {.call = call, .mark = cli_mark(call)};
     for (int i = 0; i < call->n_args; i++) {
-        if (!purge_target(&purge, &targets[i], kv_key_arg(call, i))) {
+        const char *name = kv_key_arg(call, i);
+        if (!purge_target(&purge, &targets[i], name) ||
+            (targets[i].can_recurse && !purge_unlisted(&purge, name))) {
             return 1;
         }
     }

@@ -199,6 +199,7 @@ static int apply_purges_to_copies(struct reg *reg, struct errmsg *error)
     const int rc = erase_undo_folder(reg, is_complete ? &purges : NULL, error);
     tx_read_free(purges.tx);
     hash_map_fini(&purges.indexes);
+    buf_fini(&purges.prefixes);
     char bytes[sizeof index];
     return rc == 0 ? file_store(reg->dir, undo_marker_name, index_value(index, bytes), error) : rc;
 }

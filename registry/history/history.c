@@ -213,7 +213,7 @@ COMMAND_CODEC(reg_history_op,
               U8(verb),
               U64(index),
               BYTES(key),
-              CHECK(m->verb >= REG_HISTORY_FORGET && m->verb <= REG_HISTORY_NOOP));
+              CHECK(m->verb >= REG_HISTORY_FORGET && m->verb <= REG_HISTORY_ERASE_PREFIX));
 
 /* Servers can retain different history, so the result is always a success. */
 void apply_history(struct reg *reg, const struct reg_history_op *op, struct reg_result *out)

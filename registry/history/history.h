@@ -10,7 +10,8 @@
 #include "base/err.h"
 #include "registry/core/history_read.h"
 
-/* The values are stored in the log. The last three require FEATURE_ERASING_PURGE. */
+/* The values are stored in the log. Those from REG_HISTORY_ERASE_KEY on require
+ * FEATURE_ERASING_PURGE. */
 enum reg_history_verb {
     REG_HISTORY_FORGET = 1, /* raises the floor to @index; only the leader proposes it */
     /* These erase a limited number of the versions of a key, or of the token with the accessor ID
@@ -20,7 +21,9 @@ enum reg_history_verb {
     /* These erase all remaining versions, and start the erasure of the files. */
     REG_HISTORY_ERASE_KEY,
     REG_HISTORY_ERASE_TOKEN,
-    REG_HISTORY_NOOP /* lets any server add an entry to the log (raft/erasure.c) */
+    REG_HISTORY_NOOP, /* lets any server add an entry to the log (raft/erasure.c) */
+    /* As REG_HISTORY_ERASE_KEY, for the deleted keys below @key. Requires FEATURE_KEPT_HISTORY. */
+    REG_HISTORY_ERASE_PREFIX
 };
 
 struct reg_history_op {

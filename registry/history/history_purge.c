@@ -10,6 +10,7 @@
 #include "registry/query/rows.h"
 #include "registry/routes/route_publish.h"
 #include "registry/storage/mvcc_purge.h"
+#include "registry/storage/tx_scan.h"
 
 enum {
     PURGE_KEY_VERSIONS = 100,    /* for each command */
@@ -119,6 +120,40 @@ static struct mvcc_purge purged_row_of(struct tx *tx,
                                .erase = erase_version};
 }
 
+/* Return the start of the rows of all keys below @prefix. Rows of other long keys can share it. */
+static struct slice row_prefix_of(struct slice prefix)
+{
+    return slice_of(prefix.p, MIN(prefix.len, KV_PLAIN_MAX));
+}
+
+/* Erase all versions of the deleted keys below @prefix. */
+static void purge_prefix(struct tx *tx, struct slice prefix)
+{
+    const struct mvcc_row rows = {T_KV, row_prefix_of(prefix)};
+    const uint64_t floor = history_floor(tx).from_index;
+    struct mvcc_entry version = {.number = 0};
+    struct buf name = BUF_INIT; /* a copy, because writes move the mapped bytes */
+    struct key key;
+    while (floor != 0 && mvcc_next_version(tx, rows, floor, &version)) {
+        struct reg_kv kv;
+        if (version.value.len == 0) {
+            continue; /* the key did not exist */
+        }
+        stored_must(reg_kv_decode(version.value, &kv), "key");
+        buf_reset(&name);
+        buf_add_slice(&name, kv.key);
+        mvcc_require_memory(buf_ok(&name));
+        const struct mvcc_purge row = purged_row_of(tx, false, buf_slice(&name), &key);
+        if (slice_starts(buf_slice(&name), prefix)) {
+            mvcc_purge_row(&row, MVCC_PURGE_ALL, MVCC_PURGE_ALL);
+            purge_routes(&row, buf_slice(&name));
+        }
+        version = (struct mvcc_entry){.row = row.row, .number = MVCC_NUMBER_MAX};
+    }
+    tx_mvcc_release(tx, NULL);
+    buf_fini(&name);
+}
+
 void history_apply_purge(struct reg *reg, const struct reg_history_op *op)
 {
     const bool is_token =
@@ -127,6 +162,11 @@ void history_apply_purge(struct reg *reg, const struct reg_history_op *op)
     struct key key;
     const struct mvcc_purge row = purged_row_of(reg->tx, is_token, op->key, &key);
     reg->all_changed = true; /* invalidates cached responses */
+    if (op->verb == REG_HISTORY_ERASE_PREFIX) {
+        purge_list_add(reg, (struct mvcc_row){PURGED_PREFIX, op->key});
+        purge_prefix(reg->tx, op->key);
+        return;
+    }
     if (op->verb == REG_HISTORY_PURGE_KEY && reg->feature_version >= FEATURE_ERASING_PURGE) {
         /* Collect a lazily deleted row, so that the last command finds its value in history. */
         dead_session_settle_key(reg, op->key);
@@ -156,8 +196,34 @@ static bool awaits_collection(const struct mvcc_purge *row, const struct reg_pur
                              : kv_get_entry(row->tx, purge->name, &kv));
 }
 
+/* Return whether a key below @prefix has a row, even one that awaits garbage collection. */
+static bool prefix_has_rows(struct tx *tx, struct slice prefix)
+{
+    bool found = false;
+    struct tx_scan rows = tx_scan_begin(tx, T_KV, row_prefix_of(prefix));
+    while (!found && tx_scan_next(&rows)) {
+        struct reg_kv kv;
+        stored_must(reg_kv_decode(rows.value, &kv), "key");
+        found = slice_starts(kv.key, prefix);
+    }
+    tx_scan_end(&rows);
+    return found;
+}
+
+static int next_for_prefix(struct tx *tx, struct reg_purge *purge)
+{
+    if (purge->command.verb != 0) {
+        return E_EOF;
+    }
+    purge->command = (struct reg_history_op){.verb = REG_HISTORY_ERASE_PREFIX, .key = purge->name};
+    return prefix_has_rows(tx, purge->name) ? E_BUSY : 0;
+}
+
 int reg_purge_next(struct reg_reader *reader, struct reg_purge *purge, uint8_t features)
 {
+    if (purge->is_prefix) {
+        return next_for_prefix(reader->tx, purge);
+    }
     const bool erases = features >= FEATURE_ERASING_PURGE;
     const uint8_t step = purge->is_token ? REG_HISTORY_PURGE_TOKEN : REG_HISTORY_PURGE_KEY;
     struct reg_history_op *op = &purge->command;

@@ -24,6 +24,7 @@ static inline bool reg_kv_is_purged(const struct reg_kv *kv)
  * different history, and requests the erasure of the files (registry/disk/erasure.h). */
 struct reg_purge {
     bool is_token;
+    bool is_prefix;                /* one command purges all deleted keys that start with @name */
     struct slice name;             /* the key, or the token's accessor ID; borrowed */
     struct reg_history_op command; /* the latest command; all zeros at first */
     uint64_t versions;             /* the number of purged versions, once the purge is complete */
@@ -33,7 +34,7 @@ struct reg_purge {
  * reg_read_begin() and reg_read_end(). @features is the result of reg_feature_version().
  *
  * Returns 0; E_EOF if the purge is complete; or E_BUSY if the row awaits a garbage collection that
- * a purge cannot perform. */
+ * a purge cannot perform, or if a key below the prefix still has a row. */
 int reg_purge_next(struct reg_reader *reader, struct reg_purge *purge, uint8_t features);
 
 /* The remaining functions are for registry/ only. @record is a valid row of T_KV or T_ACL. */

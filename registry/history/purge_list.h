@@ -10,7 +10,11 @@
 #include "registry/core/state.h"
 #include "registry/storage/mvcc.h"
 
-enum { PURGE_LIST_MAX = 100000 }; /* as many as one recursive purge can have */
+enum { PURGE_LIST_MAX = 100000 }; /* as many as the keys of one recursive purge */
+
+/* A purged row with this table stands for all keys that start with the row's key. The value is
+ * stored. No other row of the table is ever purged. */
+#define PURGED_PREFIX T_RANGE_TOMBSTONES
 
 /* The row of T_META that starts with the u64 index of the newest committed purge. The erasure
  * writes it (registry/disk/erasure.c). */

@@ -11,15 +11,16 @@
 #include "base/hash_map.h"
 #include "registry/storage/mvcc.h"
 
-/* A set of purges. The caller sets the first three fields, and frees @indexes. */
+/* A set of purges. The caller sets the first three fields, and frees the others. */
 struct snapshot_purges {
     struct tx *tx;             /* reads the current state */
     const atomic_bool *cancel; /* ends a rewrite when it becomes true */
     uint64_t seed;             /* random, so that no choice of names makes their hashes collide */
     struct hash_map indexes;   /* the index of the newest purge of each row */
+    struct buf prefixes;       /* u64 index and bytes of each purged prefix */
 };
 
-/* Add the purge of @row, a row of T_KV or T_ACL, at @index. */
+/* Add the purge of @row, a row of T_KV, T_ACL or PURGED_PREFIX, at @index. */
 void snapshot_purges_add(struct snapshot_purges *purges, struct mvcc_row row, uint64_t index);
 
 /* Apply the purges that are newer than the snapshot in the file @path. The file is replaced

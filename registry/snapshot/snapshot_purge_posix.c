@@ -4,11 +4,13 @@
 #include "registry/snapshot/snapshot_purge.h"
 
 #include <fcntl.h>
+#include <stdio.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/hash.h"
 #include "registry/history/history_purge.h"
+#include "registry/history/purge_list.h"
 #include "registry/routes/route_publish.h"
 #include "registry/snapshot/snapshot_file.h"
 #include "registry/snapshot/snapshot_past.h"
@@ -49,6 +51,11 @@ void snapshot_purges_add(struct snapshot_purges *purges, struct mvcc_row row, ui
 {
     struct slice service;
     struct slice id;
+    if (row.table == PURGED_PREFIX) {
+        buf_put_u64(&purges->prefixes, index);
+        buf_put_bytes(&purges->prefixes, row.key);
+        return;
+    }
     add_newest(purges, row, index);
     if (row.table == T_KV && route_key_split(row.key, &service, &id) && id.len > 0) {
         struct key key;
@@ -61,6 +68,30 @@ static bool was_purged(const struct rewrite *rewrite, struct mvcc_row row)
     const uint64_t *index =
         hash_map_find(&rewrite->purges->indexes, purge_hash(rewrite->purges, row));
     return index != NULL && *index > rewrite->header.index;
+}
+
+/* Return whether @name is below a purged prefix. With @is_folder, a prefix below @name suffices. */
+static bool has_purged_prefix(const struct rewrite *rewrite, struct slice name, bool is_folder)
+{
+    for (struct rd list = rd_of(buf_slice(&rewrite->purges->prefixes)); rd_left(&list) > 0;) {
+        const uint64_t index = rd_u64(&list);
+        const struct slice prefix = rd_bytes(&list);
+        if (index > rewrite->header.index &&
+            (slice_starts(name, prefix) || (is_folder && slice_starts(prefix, name)))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Return whether @row, which has the valid @record, was purged by its name or by a prefix. */
+static bool record_was_purged(const struct rewrite *rewrite,
+                              struct mvcc_row row,
+                              struct slice record)
+{
+    struct reg_kv kv;
+    return was_purged(rewrite, row) || (row.table == T_KV && reg_kv_decode(record, &kv) == 0 &&
+                                        has_purged_prefix(rewrite, kv.key, false));
 }
 
 /* Return whether @version is a route, or a route's error, that a purged key may have defined. It
@@ -81,7 +112,10 @@ static bool is_purged_route(const struct rewrite *rewrite, const struct mvcc_ver
     } else {
         return false;
     }
-    return was_purged(rewrite, (struct mvcc_row){T_ROUTES, key_set_prefix(&key, service)});
+    char folder[KEY_SIZE];
+    (void)snprintf(folder, sizeof folder, "routes/%.*s/", SLICE_ARGS(service));
+    return was_purged(rewrite, (struct mvcc_row){T_ROUTES, key_set_prefix(&key, service)}) ||
+           has_purged_prefix(rewrite, slice_str(folder), true); /* truncation only matches more */
 }
 
 /* Return whether the cluster still has the value or description of @record, which is valid. */
@@ -104,7 +138,8 @@ static struct slice purge_version(struct rewrite *rewrite, struct slice value)
         version.existed = false;
         version.value = slice_of(NULL, 0);
     } else if (version.table != T_ROUTES &&
-               was_purged(rewrite, (struct mvcc_row){version.table, version.key}) &&
+               record_was_purged(rewrite, (struct mvcc_row){version.table, version.key},
+                                 version.value) &&
                history_purge_record(version.table, version.value, &rewrite->record)) {
         version.value = buf_slice(&rewrite->record);
     } else {
@@ -149,7 +184,7 @@ static int rewrite_row(void *arg, unsigned position, struct slice key, struct sl
     buf_reset(&rewrite->version);
     if (row.table == T_VERSIONS) {
         value = purge_version(rewrite, value);
-    } else if (was_purged(rewrite, row) && !is_current(rewrite, row, value) &&
+    } else if (record_was_purged(rewrite, row, value) && !is_current(rewrite, row, value) &&
                history_purge_record(row.table, value, &rewrite->record)) {
         rewrite->has_changes = true;
         if (row.table == T_KV) {
@@ -232,7 +267,7 @@ int snapshot_purge_file(const struct snapshot_purges *purges,
 {
     struct rewrite rewrite = {.purges = purges, .path = path};
     struct archive_meta meta;
-    if (purges->indexes.failed) {
+    if (purges->indexes.failed || !buf_ok(&purges->prefixes)) {
         return err_set(error, E_NOMEM, "%s", err_text(E_NOMEM));
     }
     rewrite.fd = open(path, O_RDONLY | O_CLOEXEC);

@@ -472,7 +472,45 @@ def test_recursive_purge_needs_write_permission_for_every_prefix(server):
     node.delete("/v1/kv/b/x")
     assert len(node.get("/v1/x/kv-history/b/?keys")["Keys"]) == 2
     assert "403" in node.output("kv", "purge", "-recurse", "a/", "b/", token=token, status=1)
+    assert node.request("DELETE", "/v1/x/kv-history/b/?recurse", token=token).status == 403
+    assert node.request("DELETE", "/v1/x/kv-history/a/?recurse", token=token).status == 409
     assert "Missing KEY" in node.output("kv", "purge", "-recurse", "/", status=1)
     assert node.get("/v1/kv/?keys") == ["a/x", "b/y"]
     node.output("kv", "purge", "-recurse", "a/", token=token)
     assert node.get("/v1/kv/?keys") == ["b/y"]
+
+
+@pytest.mark.parametrize("query", ["", "?history"], ids=["plain copy", "copy with history"])
+def test_recursive_purge_reaches_keys_that_only_an_undo_copy_has(server, secret, query):
+    node = server()
+    archive = node.request("GET", f"/v1/snapshot{query}").body
+    for key in ("app/password", "app/" + "k" * 600, "app/deleted"):
+        put(node, key, secret)
+    node.delete("/v1/kv/app/deleted")
+    put(node, "routes/web/main", f"/{secret}")
+    put(node, "apple", "kept")
+    fill(node, "filler/", 0 if query else 11000)  # a large restore discards the history
+    undo = restore(node, archive)
+    assert node.get("/v1/x/kv-history/app/?keys")["Keys"] == []
+    node.output("kv", "purge", "-recurse", "-allow-missing", "app/", "routes/")
+    assert secret.encode() not in undo_copies(node)
+    node.put(f"/v1/snapshot?undo={undo}")
+    assert node.get("/v1/kv/app?keys") == ["apple"]
+
+
+def test_recursive_purge_reaches_keys_that_only_other_servers_have(cluster, secret):
+    nodes = cluster(start=False)
+    nodes[0].config["history"] = {"max_size": 0}
+    nodes.start()
+    long_prefix = "long/" + "k" * 600
+    for key in ("app/a", "app/b", "routes/web/main", f"{long_prefix}/a"):
+        nodes[1].put(f"/v1/kv/{key}", f"/{secret}/first")
+        nodes[1].put(f"/v1/kv/{key}", f"/{secret}/second")
+        nodes[0].delete(f"/v1/kv/{key}")
+    for value in ("old", "new"):
+        nodes[0].put(f"/v1/kv/{long_prefix}-other", value)
+    prefixes = ["app/", "routes/", f"{long_prefix}/"]
+    nodes[0].output("kv", "purge", "-recurse", "-allow-missing", *prefixes)
+    assert files_with(nodes, secret) == []
+    versions = nodes[1].get(f"/v1/x/kv-history/{long_prefix}-other?stale")
+    assert [version["Value"] for version in versions] == ["new", "old"]
