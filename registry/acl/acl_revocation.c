@@ -37,6 +37,11 @@ bool acl_token_is_revoked(struct reg_reader *reader, const struct reg_acl *token
 {
     struct key key;
     struct expiring_row row;
+    struct reg_acl live;
+    if (token->secret.len != REG_ACL_HASH ||
+        reg_acl_find_secret(reader, (const unsigned char *)token->secret.p, &live)) {
+        return false;
+    }
     return expiring_find(reader->tx, revocation_key(&key, SET_CREATED, token->secret), &row) ||
            expiring_find(reader->tx, revocation_key(&key, SET_LOGINS, token->secret), &row);
 }

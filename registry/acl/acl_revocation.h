@@ -2,7 +2,8 @@
  *
  * Deleting a token, a logout and deleting an auth method revoke tokens. An expiry and a restore
  * only remove them. A revocation refers to the token's secret, and lasts until a token with that
- * secret is stored again. The record is replicated, survives restores and is not in snapshots.
+ * secret is created. A token that a restore returns on request keeps its row, which applies again
+ * once the token is gone. The record is replicated, survives restores and is not in snapshots.
  *
  * The record has the latest ACL_REVOCATIONS_MAX tokens from logins, and as many other tokens. A
  * client that can log in therefore cannot displace an operator's revocation. */
@@ -18,7 +19,7 @@ bool acl_is_management(const struct reg_acl *token);
 
 /* Call these functions inside a read transaction. */
 
-/* Returns true if a token with the secret hash of @token was revoked. */
+/* Returns true if a token with the secret hash of @token was revoked, and none exists now. */
 bool acl_token_is_revoked(struct reg_reader *reader, const struct reg_acl *token);
 /* Returns true if @secret was revoked, even if a restore has replaced the salt since. It reads the
  * whole record, except the tokens from logins. */

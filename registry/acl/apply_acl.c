@@ -81,7 +81,7 @@ void acl_put(struct reg *r, const struct reg_acl *a)
 static void put(struct reg *r, const struct reg_acl *a)
 {
     acl_put(r, a);
-    if (a->kind == REG_ACL_TOKEN) {
+    if (a->kind == REG_ACL_TOKEN && a->create_index == a->modify_index) { /* not an update */
         acl_revocation_end(r, a->secret);
     }
     announce(r, a);

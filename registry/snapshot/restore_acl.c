@@ -91,23 +91,31 @@ static void merge_keep_management_tokens(const struct merge *m)
     merge_diff_fini(&diff);
 }
 
+/* Returns true if the previous state has a token with the secret of @token. */
+static bool merge_token_is_live(const struct merge *m, const struct reg_acl *token)
+{
+    char room[1 + REG_ACL_HASH];
+    struct slice accessor;
+    merge_use_previous(m, true);
+    const bool is_live =
+        tx_get(m->r->tx, T_ACL_KEYS, acl_secret_key(room, token->secret.p), &accessor);
+    merge_use_previous(m, false);
+    return is_live;
+}
+
 void merge_revocations(const struct merge *m)
 {
+    if ((m->options & REG_RESTORE_REVOKED) != 0) {
+        return;
+    }
     struct buf accessors = BUF_INIT;
     bool has_management = false;
     acl_revocation_list_stored(m->r, &accessors);
     for (struct rd list = rd_of(buf_slice(&accessors)); rd_left(&list) > 0;) {
         const struct slice accessor = rd_bytes(&list);
         struct reg_acl token;
-        char hash[REG_ACL_HASH];
-        if (!acl_get(m->r->tx, REG_ACL_TOKEN, accessor, &token) ||
-            token.secret.len != sizeof hash) {
-            continue;
-        }
-        if ((m->options & REG_RESTORE_REVOKED) != 0) {
-            memcpy(hash, token.secret.p, sizeof hash);
-            acl_revocation_end(m->r, slice_of(hash, sizeof hash));
-        } else {
+        if (acl_get(m->r->tx, REG_ACL_TOKEN, accessor, &token) &&
+            token.secret.len == REG_ACL_HASH && !merge_token_is_live(m, &token)) {
             has_management = has_management || acl_is_management(&token);
             acl_take(m->r, REG_ACL_TOKEN, accessor);
         }

@@ -23,7 +23,7 @@ enum {
     /* Keep the ACL objects that were replicated from the primary datacenter. The proposer sets it
      * in a secondary datacenter. It has no effect before the first replication. */
     REG_RESTORE_SECONDARY = 16,
-    /* Also restore revoked tokens, and end their revocation (registry/acl/acl_revocation.h). */
+    /* Also restore revoked tokens (registry/acl/acl_revocation.h). */
     REG_RESTORE_REVOKED = 32,
     REG_RESTORE_OPTIONS = 63 /* all known options */
 };

@@ -91,6 +91,21 @@ def test_tokens_of_a_lazily_deleted_auth_method_stay_revoked(server, key):
     assert not works(node, tokens[0])
 
 
+@pytest.mark.parametrize("config", [{}, {"history": {"max_size": 0}}])
+def test_undo_of_a_restore_with_revoked_tokens_revokes_them_again(server, config):
+    node = server(acl=True, config=config)
+    token = create(node)
+    archive = save(node)
+    revoke(node, token)
+    report = restore(node, archive, "&restore-revoked")
+    node.put(f"/v1/acl/token/{token['AccessorID']}", {"Description": "updated"})
+    restore(node, archive)
+    assert works(node, token)
+    undo(node, report)
+    assert restore(node, archive)["TokensLeftRevoked"]["Count"] == 1
+    assert not works(node, token)
+
+
 def test_creating_the_secret_again_ends_its_revocation(server):
     node = server(acl=True)
     token = create(node)
