@@ -55,10 +55,14 @@ void report_add_acl(struct restore_report *report, struct slice row)
         report->has_replica = true;
     }
     if (saved.kind != REG_ACL_TOKEN || (report->keeps_global && !saved.local)) {
+        lockout_add(&report->lockout, &saved, false);
         return;
     }
     reg_read_begin(report->reader);
-    if (!report->restores_revoked && acl_token_is_revoked(report->reader, &saved)) {
+    const bool is_revoked =
+        !report->restores_revoked && acl_token_is_revoked(report->reader, &saved);
+    lockout_add(&report->lockout, &saved, is_revoked);
+    if (is_revoked) {
         add_token(&report->revoked, &saved);
         report->keeps_management = report->keeps_management || acl_is_management(&saved);
     } else if (reg_acl_find(report->reader, REG_ACL_TOKEN, saved.id, &current) &&
@@ -242,6 +246,7 @@ static void list_removed(struct restore_report *report)
         const uint64_t hash = hash64(HASH64_INIT, token.id);
         if ((report->keeps_global && !token.local) ||
             (report->keeps_management && acl_is_management(&token))) {
+            lockout_add(&report->lockout, &token, false);
             continue;
         }
         if (kept == 0 || bsearch(&hash, report->kept.p, kept, sizeof hash, u64_order) == NULL) {
@@ -263,12 +268,13 @@ int report_end(struct restore_report *report, bool find_removed)
     reg_read_end(report->reader);
     reg_reader_close(report->reader);
     report->reader = NULL;
+    const int rc = lockout_end(&report->lockout, &report->locks_out);
     const bool complete = buf_ok(&report->kept) && buf_ok(&report->restored.listed) &&
                           buf_ok(&report->removed.listed) && buf_ok(&report->revoked.listed) &&
                           buf_ok(&report->changed_splits.listed) &&
                           buf_ok(&report->kept_splits.listed) &&
                           buf_ok(&report->changed_previews.listed) && !report->saved_keys.failed;
-    return complete ? 0 : E_NOMEM;
+    return complete ? rc : E_NOMEM;
 }
 
 static void render_tokens(struct json *j, const char *key, const struct report_tokens *tokens)

@@ -7,6 +7,7 @@
 #ifndef API_ENDPOINTS_SNAPSHOT_REPORT_H_
 #define API_ENDPOINTS_SNAPSHOT_REPORT_H_
 
+#include "api/snapshot/snapshot_lockout.h"
 #include "base/hash_map.h"
 #include "base/text/json.h"
 #include "registry/core/reader.h"
@@ -41,6 +42,8 @@ struct restore_report {
     bool keeps_global;     /* the restore leaves the global tokens unchanged */
     bool has_replica;      /* the archive has ACLs that were replicated from a primary */
     struct buf kept;       /* u64 hash of the accessor ID of each token that both states have */
+    bool locks_out;        /* because of revocations, no token would have acl:write */
+    struct lockout lockout;
     struct report_tokens restored;
     struct report_tokens removed;
     struct report_tokens revoked; /* they stay deleted */

@@ -431,6 +431,12 @@ static int check_fits(struct restoring *w)
             "first ACL replication, and try again. If it keeps failing, correct the error in "
             "/v1/acl/replication first");
     }
+    if (w->report.locks_out && !w->report.keeps_global) {
+        return err_set(&w->e, E_DENIED,
+                       "the restore would leave no token with acl:write, because those in the "
+                       "snapshot were revoked; nothing was changed. Restore with -restore-revoked "
+                       "(HTTP: ?restore-revoked) and revoke the tokens again, or use -kv-only");
+    }
     if (w->bytes - w->past > reg_restore_max(w->server->state_max)) {
         return err_set(&w->e, E_TOOBIG,
                        "the state in the snapshot exceeds limits.state_max_size: raise the limit "

@@ -74,18 +74,19 @@ void merge_replicated_acls(const struct merge *m)
     index_bump(m->r, REG_W_ACL_TOKENS, none);
 }
 
+/* Keeps the live management tokens, and the salts that their hashes need. */
 static void merge_keep_management_tokens(const struct merge *m)
 {
-    struct key tokens;
     struct merge_diff diff;
-    acl_id_key(&tokens, REG_ACL_TOKEN, slice_of(NULL, 0));
-    merge_diff_init(&diff, m, T_ACL, key_slice(&tokens));
+    merge_diff_init(&diff, m, T_ACL, slice_of(NULL, 0));
     for (struct rd rows = rd_of(buf_slice(&diff.live)); rd_left(&rows) > 0;) {
         struct reg_acl live;
         (void)rd_bytes(&rows); /* the key follows from the record */
         stored_must(reg_acl_decode(rd_bytes(&rows), &live), "ACL object");
-        if (acl_is_management(&live)) {
+        if (live.kind == REG_ACL_TOKEN && acl_is_management(&live)) {
             acl_replace(m->r, &live);
+        } else if (live.kind == REG_ACL_SYSTEM && slice_is(live.id, "system")) {
+            merge_salts(m, live);
         }
     }
     merge_diff_fini(&diff);

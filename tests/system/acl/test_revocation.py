@@ -128,6 +128,41 @@ def test_restore_keeps_the_successor_of_a_revoked_management_token(server):
     assert works(node, other) and not works(node, {"SecretID": MANAGEMENT_TOKEN})
 
 
+@pytest.mark.parametrize("link", ["Policies", "Roles"])
+def test_restore_that_would_lock_the_operator_out_is_refused(server, link):
+    node = server(acl=True)
+    node.put("/v1/acl/policy", {"Name": "admin", "Rules": 'acl = "write"'})
+    node.put("/v1/acl/role", {"Name": "admin", "Policies": MANAGEMENT})
+    admin = {link: [{"Name": "admin"}]}
+    initial, first = node.get("/v1/acl/token/self"), create(node, **admin)
+    node.token = first["SecretID"]
+    with_initial = save(node)
+    revoke(node, initial)
+    restore(node, with_initial)
+    without_initial = save(node)
+    node.token = create(node, **admin)["SecretID"]
+    revoke(node, first)
+    for archive in (with_initial, without_initial):
+        response = node.request("PUT", "/v1/snapshot", archive)
+        assert response.status == 500 and "-restore-revoked" in response.text
+    restore(node, without_initial, "&restore-revoked")
+    assert works(node, first)
+
+
+def test_kept_management_token_works_with_a_snapshot_of_another_salt(server):
+    node = server(acl=True)
+    archive, initial = save(node), node.get("/v1/acl/token/self")
+    successor = create(node, Policies=MANAGEMENT)
+    node.token = successor["SecretID"]
+    revoke(node, initial)
+    other = server(acl=True)
+    foreign = create(other, Policies=MANAGEMENT)
+    restore(node, save(other))
+    node.token = foreign["SecretID"]
+    restore(node, archive)
+    assert works(node, foreign)
+
+
 @pytest.mark.parametrize("event", ["restart", "restore with another salt"])
 def test_revoked_initial_token_is_not_created_again(server, event):
     initial = {"SecretID": str(uuid.uuid4())}
