@@ -48,6 +48,11 @@ static void on_applied(struct api_req *r, int status, const struct reg_result *r
 {
     struct purge_request *request = r->user;
     const uint8_t verb = request->purge.command.verb;
+    if (status == 0 && result->status == E_BUSY) {
+        api_set_header(r, "Retry-After", SLICE_LIT("1"));
+        api_reply_error(r, 503, "%s", result->text);
+        return;
+    }
     if (status != 0 || result->status != 0) {
         api_reply_proposal_error(r, status, result);
         return;

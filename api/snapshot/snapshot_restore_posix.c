@@ -97,6 +97,7 @@ struct restoring {
     /* While proposing: */
     bool proposing;
     bool end_was_sent;
+    bool met_purge;   /* a purge came between reading the undo copy and the first command */
     bool logged_wait; /* the wait for a checkpoint is logged once */
     uint64_t id;
     uint64_t rows; /* that are proposed */
@@ -551,19 +552,30 @@ static int propose_end(struct restoring *w)
     return rc;
 }
 
-/* Fails an undo whose copy may have a purged value. Waits up to @wait_ms for the erasure. */
-static int check_purges(struct restoring *w, uint64_t wait_ms)
+/* Applies the purges so far to the copy that an undo is about to read. */
+static int erase_copies(struct restoring *w)
 {
-    const uint64_t until_ms = clock_mono_ms() + wait_ms;
-    while (w->undoes != 0 && !reg_undo_copies_are_erased(w->server->store)) {
-        if (clock_mono_ms() >= until_ms) {
-            return err_set(&w->e, E_BUSY,
-                           "a purge has not been applied to the undo copy yet, so nothing was "
-                           "changed: repeat the undo");
-        }
+    const uint64_t until_ms = clock_mono_ms() + ERASURE_MS;
+    int rc = reg_undo_copies_erase(w->server->store, &w->e);
+    while (rc == E_BUSY && clock_mono_ms() < until_ms) {
         pause_ms(PAUSE_MS);
+        rc = reg_undo_copies_erase(w->server->store, &w->e);
     }
-    return 0;
+    if (rc != 0) {
+        err_prefix(&w->e, "nothing was changed, because a purge must reach the undo copies first");
+    }
+    return rc;
+}
+
+/* Fails an undo whose copy may have a purged value. From FEATURE_KEPT_HISTORY on, the cluster
+ * refuses purges while a restore is staged, so the result holds until the end. */
+static int check_purges(struct restoring *w)
+{
+    w->met_purge = w->undoes != 0 && !reg_undo_copies_are_erased(w->server->store);
+    return w->met_purge ? err_set(&w->e, E_BUSY,
+                                  "a key was purged during the undo, so nothing was changed: "
+                                  "repeat the undo")
+                        : 0;
 }
 
 /* Keeps the copy unless the restore has certainly failed. */
@@ -601,7 +613,7 @@ static int propose_all(struct restoring *w)
         rc = propose_piece(w);
     }
     if (rc == 0) {
-        rc = check_purges(w, 0);
+        rc = check_purges(w);
     }
     if (rc == 0) {
         w->end_was_sent = true;
@@ -677,16 +689,15 @@ static int apply_archive(struct restoring *w)
     return 0;
 }
 
-static void restore(void *arg)
+static void attempt_restore(struct restoring *w)
 {
-    struct restoring *w = arg;
     if (!w->is_dry_run) {
         w->gauge = metrics_declare(&(struct metric_spec){
             .kind = METRIC_GAUGE,
             .name = "rollcall.snapshot.restored_share",
             .help = "Progress of the last snapshot restore sent to this server, from 0 to 1."});
     }
-    int rc = check_purges(w, ERASURE_MS);
+    int rc = w->undoes != 0 ? erase_copies(w) : 0;
     reg_undo_copies_lock(w->server->store);
     if (rc == 0 && w->undoes != 0) {
         rc = undo_copy_open(w->server, w->undoes, &w->fd, &w->e);
@@ -701,9 +712,6 @@ static void restore(void *arg)
         rc = apply_archive(w);
     }
     reg_undo_copies_unlock(w->server->store);
-    if (rc != 0 && !w->is_dry_run) {
-        log_warn("agent", "Snapshot restore failed: error=%s", w->e.text);
-    }
     if (w->fd >= 0 && w->undoes != 0) {
         (void)close(w->fd); /* only read */
     } else if (w->fd >= 0) {
@@ -713,6 +721,22 @@ static void restore(void *arg)
     buf_fini(&w->replaced);
     buf_fini(&w->piece);
     buf_fini(&w->header_body);
+}
+
+static void restore(void *arg)
+{
+    struct restoring *w = arg;
+    const struct restoring initial = *w;
+    attempt_restore(w);
+    if (w->met_purge) { /* the first attempt is still staged, so no purge can stop the second */
+        report_fini(&w->report);
+        consul_import_free(w->consul);
+        *w = initial;
+        attempt_restore(w);
+    }
+    if (w->status != 0 && !w->is_dry_run) {
+        log_warn("agent", "Snapshot restore failed: error=%s", w->e.text);
+    }
 }
 
 static void reply_report(struct api_req *r, const struct restoring *w, struct slice undo_id)

@@ -204,7 +204,7 @@ static int apply_purges_to_copies(struct reg *reg, struct errmsg *error)
     return rc == 0 ? file_store(reg->dir, undo_marker_name, index_value(index, bytes), error) : rc;
 }
 
-static int erase_undo_copies(struct reg *reg, struct errmsg *error)
+int reg_undo_copies_erase(struct reg *reg, struct errmsg *error)
 {
     if (reg_undo_copies_are_erased(reg)) {
         return 0;
@@ -270,7 +270,7 @@ int reg_erase(struct reg *reg, struct errmsg *error)
     struct storage_state *storage = reg->storage;
     struct reg_erasure request;
     reg_erasure(reg, &request);
-    int rc = erase_undo_copies(reg, error);
+    int rc = reg_undo_copies_erase(reg, error);
     if (rc == 0 && !data_file_is_erased(reg, request.index)) {
         rc = rewrite_data_file(reg, request.index, error);
     }

@@ -39,6 +39,9 @@ void reg_undo_copies_lock(struct reg *reg);
 void reg_undo_copies_unlock(struct reg *reg);
 /* Return whether the undo copies are free of the data of all purges so far. It reads the disk. */
 bool reg_undo_copies_are_erased(struct reg *reg);
+/* Apply the purges so far to the undo copies. Any thread that may block, without the lock. Returns
+ * 0; E_BUSY if another thread has the lock; or the error of a copy that cannot be rewritten. */
+int reg_undo_copies_erase(struct reg *reg, struct errmsg *error);
 
 /* The remaining functions are for registry/ only, and run on the writer thread. */
 

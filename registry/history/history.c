@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/log/problems.h"
 #include "registry/codec.h"
+#include "registry/command.h"
 #include "registry/core/capacity.h"
 #include "registry/core/log_clock.h"
 #include "registry/history/cluster_event.h"
@@ -215,13 +216,19 @@ COMMAND_CODEC(reg_history_op,
               BYTES(key),
               CHECK(m->verb >= REG_HISTORY_FORGET && m->verb <= REG_HISTORY_ERASE_PREFIX));
 
-/* Servers can retain different history, so the result is always a success. */
+/* Servers can retain different history, so the result never depends on it. */
 void apply_history(struct reg *reg, const struct reg_history_op *op, struct reg_result *out)
 {
     const struct reg_history floor = history_floor(reg->tx);
     struct journal_row row;
-    (void)out;
-    if (op->verb != REG_HISTORY_FORGET && op->verb != REG_HISTORY_NOOP) {
+    const bool is_purge = op->verb != REG_HISTORY_FORGET && op->verb != REG_HISTORY_NOOP;
+    if (is_purge && reg->feature_version >= FEATURE_KEPT_HISTORY &&
+        tx_count(reg->tx, T_STAGE) > 0) {
+        /* The end of the restore could return the purged values. */
+        result_fail(out, E_BUSY, "A snapshot restore is in progress. Repeat the purge after it");
+        return;
+    }
+    if (is_purge) {
         history_apply_purge(reg, op);
     } else if (op->verb == REG_HISTORY_FORGET && floor.from_index != 0 &&
                op->index > floor.from_index && op->index < reg->state.index &&

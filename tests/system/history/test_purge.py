@@ -514,3 +514,31 @@ def test_recursive_purge_reaches_keys_that_only_other_servers_have(cluster, secr
     assert files_with(nodes, secret) == []
     versions = nodes[1].get(f"/v1/x/kv-history/{long_prefix}-other?stale")
     assert [version["Value"] for version in versions] == ["new", "old"]
+
+
+def test_stream_of_purges_neither_blocks_an_undo_nor_is_reverted(server):
+    node = server()
+    archive = node.request("GET", "/v1/snapshot").body
+    fill(node, "app/", 5000, 200)
+    undo = restore(node, archive)
+    statuses, done = {}, threading.Event()
+
+    def purge_keys():
+        for key in itertools.takewhile(lambda _: not done.is_set(), itertools.count()):
+            name = f"app/{key:05}"
+            response = node.request("DELETE", f"/v1/x/kv-history/{name}")
+            is_deleted = response.status == 200 and not response.json()["KeyExists"]
+            statuses[name] = response.status, is_deleted
+
+    purger = threading.Thread(target=purge_keys)
+    purger.start()
+    try:
+        until("the first purge", lambda: statuses)
+        node.put(f"/v1/snapshot?undo={undo}")
+    finally:
+        done.set()
+        purger.join()
+    assert {status for status, _ in statuses.values()} <= {200, 503}
+    purged = {name for name, (_, is_deleted) in statuses.items() if is_deleted}
+    assert purged and not purged & set(node.get("/v1/kv/?keys"))
+    node.output("kv", "purge", "app/04999")
