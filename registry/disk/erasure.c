@@ -145,11 +145,16 @@ static int erase_undo_folder(struct reg *reg,
         return errno == ENOENT ? 0 : file_fail(error, "list", path);
     }
     int rc = 0;
-    for (const struct dirent *entry; rc == 0 && (entry = readdir(dir)) != NULL;) {
+    for (const struct dirent *entry; (entry = readdir(dir)) != NULL;) {
         char file[FILE_PATH_SIZE];
-        if (strstr(entry->d_name, ".snap") != NULL) {
-            rc = file_join(file, path, entry->d_name, error);
-            rc = rc == 0 ? erase_undo_copy(purges, file, error) : rc;
+        struct errmsg cause;
+        if (strstr(entry->d_name, ".snap") == NULL) {
+            continue;
+        }
+        int status = file_join(file, path, entry->d_name, &cause);
+        status = status == 0 ? erase_undo_copy(purges, file, &cause) : status;
+        if (status != 0) { /* the other copies are still erased */
+            rc = err_set(error, status, "%s; fix the cause, or delete that undo copy", cause.text);
         }
     }
     (void)closedir(dir); /* only read */
@@ -270,7 +275,9 @@ int reg_erase(struct reg *reg, struct errmsg *error)
     struct storage_state *storage = reg->storage;
     struct reg_erasure request;
     reg_erasure(reg, &request);
-    int rc = reg_undo_copies_erase(reg, error);
+    /* A copy that cannot be rewritten must not keep the data in the other files. */
+    const int copies_rc = reg_undo_copies_erase(reg, error);
+    int rc = copies_rc == E_BUSY || copies_rc == E_CANCELED ? copies_rc : 0;
     if (rc == 0 && !data_file_is_erased(reg, request.index)) {
         rc = rewrite_data_file(reg, request.index, error);
     }
@@ -278,6 +285,7 @@ int reg_erase(struct reg *reg, struct errmsg *error)
     if (rc == 0) {
         rc = remove_old_files(reg, request.index, error);
     }
+    rc = rc == 0 ? copies_rc : rc;
     pthread_mutex_lock(&storage->erasure_lock);
     storage->erasure.error = rc;
     if (rc == 0) {

@@ -542,3 +542,20 @@ def test_stream_of_purges_neither_blocks_an_undo_nor_is_reverted(server):
     purged = {name for name, (_, is_deleted) in statuses.items() if is_deleted}
     assert purged and not purged & set(node.get("/v1/kv/?keys"))
     node.output("kv", "purge", "app/04999")
+
+
+def test_undo_copy_that_cannot_be_rewritten_blocks_no_other_erasure(server, secret):
+    node = server()
+    archive = node.request("GET", "/v1/snapshot").body
+    put(node, "password", secret)
+    put(node, "ledger", "today")
+    undo = restore(node, archive)
+    unreadable = node.data_dir / "pre-restore/unreadable.snap"
+    unreadable.mkdir()
+    assert "cannot erase its files" in node.output("kv", "purge", "password", status=1)
+    until("the erasure of the other files", lambda: files_with([node], secret) == [])
+    assert str(unreadable) in node.request("PUT", f"/v1/snapshot?undo={undo}").text
+    unreadable.rmdir()
+    assert secret.encode() not in undo_copies(node)
+    node.put(f"/v1/snapshot?undo={undo}")
+    assert node.get("/v1/kv/?keys") == ["ledger"]
