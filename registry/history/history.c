@@ -18,6 +18,7 @@ enum {
     EXPIRE_ROWS = 64,           /* between two reads of the clock */
     ERASURE_EXPIRE_ROWS = 1024, /* in one transaction */
     CHECK_INTERVAL_MS = 1000,   /* for age and disk space; every entry checks the size */
+    LIMIT_MARGIN_SHARE = 4,     /* a server that exceeds a limit by 1/4 raises its own floor */
     RETENTION_STEPS = 64        /* expiry scans all versions, so the floor rises in large steps */
 };
 /* In bytes. It exceeds capacity_disk_needed(), so history shrinks before writes are rejected. */
@@ -171,7 +172,17 @@ static void shrink_for_disk(struct reg *reg, struct reg_history floor, uint64_t 
                    index);
 }
 
-/* Determine the floor that the leader should propose. Unless @force is set, age and disk space are
+static void raise_floor(struct reg *reg, uint64_t index)
+{
+    const struct reg_history floor = history_floor(reg->tx);
+    struct journal_row row;
+    if (floor.from_index != 0 && index > floor.from_index && journal_at(reg->tx, index, &row)) {
+        history_restart_at(reg, index, MAX(row.ms, floor.from_ms));
+    }
+}
+
+/* Determine the floor that the leader should propose. A leader with less history proposes none, so
+ * a server that is far beyond a limit raises its own. Unless @force is set, age and disk space are
  * checked only at intervals. */
 static void check_limits(struct reg *reg, bool force)
 {
@@ -195,6 +206,10 @@ static void check_limits(struct reg *reg, bool force)
         next = row.last;
     }
     atomic_store(&history->next_floor, next > floor.from_index ? next : 0);
+    if (size > history->size_max + history->size_max / LIMIT_MARGIN_SHARE ||
+        oldest_ms - floor.from_ms > history->retention_ms / LIMIT_MARGIN_SHARE) {
+        raise_floor(reg, next);
+    }
 }
 
 bool reg_history_due(struct reg *reg, struct buf *command)
@@ -219,8 +234,6 @@ COMMAND_CODEC(reg_history_op,
 /* Servers can retain different history, so the result never depends on it. */
 void apply_history(struct reg *reg, const struct reg_history_op *op, struct reg_result *out)
 {
-    const struct reg_history floor = history_floor(reg->tx);
-    struct journal_row row;
     const bool is_purge = op->verb != REG_HISTORY_FORGET && op->verb != REG_HISTORY_NOOP;
     if (is_purge && reg->feature_version >= FEATURE_KEPT_HISTORY &&
         tx_count(reg->tx, T_STAGE) > 0) {
@@ -230,10 +243,8 @@ void apply_history(struct reg *reg, const struct reg_history_op *op, struct reg_
     }
     if (is_purge) {
         history_apply_purge(reg, op);
-    } else if (op->verb == REG_HISTORY_FORGET && floor.from_index != 0 &&
-               op->index > floor.from_index && op->index < reg->state.index &&
-               journal_at(reg->tx, op->index, &row)) {
-        history_restart_at(reg, op->index, MAX(row.ms, floor.from_ms));
+    } else if (op->verb == REG_HISTORY_FORGET && op->index < reg->state.index) {
+        raise_floor(reg, op->index);
     }
     cluster_events_expire(reg);
 }

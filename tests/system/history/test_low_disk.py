@@ -83,3 +83,20 @@ def test_large_history_shrinks_in_part_and_on_one_server(nodes):
         until("the report", lambda: b"discarded its history" in leader.cli("status").stdout)
         assert not has_version(leader, indexes[0]) and has_version(leader, indexes[-40])
         assert all(has_version(node, indexes[0]) for node in nodes[1:])
+
+
+def test_follower_keeps_its_limit_if_the_leader_discards_nothing(cluster):
+    nodes = cluster()
+    follower = nodes.followers()[0]
+    follower.config["history"] = {"max_size": 2 * MIB}
+    follower.restart()
+    leader = nodes.leader()
+    assert leader is not follower
+    first = write_versions(leader, 20, MIB // 4)[0]
+
+    def has_expired():
+        leader.request("PUT", "/v1/kv/other", "x")
+        return follower.request("GET", f"/v1/kv/config?stale&at={first}").status == 410
+
+    until("the follower to discard its history", has_expired)
+    assert has_version(leader, first)
