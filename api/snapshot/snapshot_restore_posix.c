@@ -91,7 +91,9 @@ struct restoring {
     int fd;            /* borrowed, except that of an undo copy; -1: an empty body */
     uint64_t bytes;    /* of rows */
     uint64_t past; /* ... of the past, which is in the tables from this one on; 0: there is none */
+    uint64_t past_rows;
     unsigned past_from;
+    bool omits_past; /* the history of an undo copy does not fit on the disk */
     struct state_header header;
     struct buf header_body;
     /* While proposing: */
@@ -308,7 +310,10 @@ static int examine_row(struct restoring *w, unsigned table, struct slice key, st
     }
     w->rows++;
     w->bytes += key.len + value.len;
-    w->past += w->past_from != 0 && table >= w->past_from ? key.len + value.len : 0;
+    if (w->past_from != 0 && table >= w->past_from) {
+        w->past += key.len + value.len;
+        w->past_rows++;
+    }
     return 0;
 }
 
@@ -321,6 +326,9 @@ static bool select_row(struct restoring *w, unsigned table, struct slice *value)
         *value = rd_bytes(&next);
         w->next_replaced = next;
         return value->len > 0;
+    }
+    if (w->omits_past && table >= w->past_from) {
+        return false;
     }
     return !is_kv_only(w) || reg_restore_is_kv_table(w->header.tables[table - 1]);
 }
@@ -403,12 +411,18 @@ static int read_archive(struct restoring *w, struct errmsg *e)
     return rc;
 }
 
-/* The history in an undo copy was on this disk before, in a fraction of its size in the archive. It
- * is not counted, so that it cannot prevent the undo. */
+/* An undo omits the history of its copy if the disk has no space for it. */
 static int restoring_check_room(struct restoring *w)
 {
-    const uint64_t bytes = w->undoes != 0 ? w->bytes - w->past : w->bytes;
-    return reg_restore_room(w->server->store, w->fd, bytes, &w->e);
+    const int rc = reg_restore_room(w->server->store, w->fd, w->bytes, &w->e);
+    if (rc == 0 || w->undoes == 0 || w->past == 0) {
+        return rc;
+    }
+    w->omits_past = true;
+    w->rows -= w->past_rows;
+    w->bytes -= w->past;
+    w->past = w->past_rows = 0;
+    return reg_restore_room(w->server->store, w->fd, w->bytes, &w->e);
 }
 
 /* All of the archive is good. Can it be restored here? */
@@ -676,6 +690,9 @@ static int apply_archive(struct restoring *w)
     await_routes(w);
     metrics_gauge_set(w->gauge, 1);
     consul_report_log(consul_import_report(w->consul));
+    if (w->omits_past) {
+        log_warn("agent", "The undo omitted the history, because the disk has no space for it");
+    }
     if (w->report.revoked.count > 0) {
         log_info("agent", "The restore omitted revoked tokens: tokens=%" PRIu64,
                  w->report.revoked.count);
@@ -753,6 +770,7 @@ static void reply_report(struct api_req *r, const struct restoring *w, struct sl
     }
     report_render(&w->report, &j);
     json_put_u64(&j, "InstancesLeftCritical", w->left_critical);
+    json_put_optional_bool(&j, "HistoryOmitted", w->omits_past);
     json_put_cstr(&j, "Hint", w->left_critical > 0 ? release_hint : "");
     if (consul_import_is_active(w->consul)) {
         json_key(&j, "Consul");

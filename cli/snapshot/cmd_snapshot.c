@@ -479,6 +479,11 @@ static int print_report(struct cli_call *call, const json_t *report)
             "Instances that stay deregistered: %lld. To restore them too, use -trust-health.",
             deregistered);
     }
+    if (object_bool(report, "HistoryOmitted")) {
+        (void)cli_error(
+            "Warning: the history was not restored, because the server's disk has no space for "
+            "it. It is still in the undo copy.");
+    }
     print_undo_hint(call->values, json_object_get(report, "Undo"));
     return status;
 }

@@ -1,7 +1,9 @@
 """A restore leaves live registrations and locks unchanged, and can be undone."""
 
 import json
+import os
 import re
+import shutil
 import socket
 import stat
 import threading
@@ -10,6 +12,7 @@ from contextlib import closing
 import pytest
 
 from tests.support.harness import until
+from tests.support.mounts import enter_mount_namespace, tmpfs
 
 SEMAPHORE_FLAGS = 0xE0F69A2BAA414DE0
 # Without history the server swaps whole tables. With it, a small restore exchanges single rows.
@@ -338,6 +341,28 @@ def test_replaced_history_returns_with_the_undo(server, query, size):
     assert undo["History"] and value(node, "changed", at) != "first"
     restore(node, None, f"&undo={undo['ID']}")
     assert [value(node, "changed"), value(node, "changed", at)] == ["second", "first"]
+
+
+@pytest.mark.ci
+def test_undo_omits_a_history_that_does_not_fit(network, server):
+    if not enter_mount_namespace():
+        pytest.skip("cannot create a mount namespace")
+    node = server(start=False)
+    with tmpfs(node.data_dir, 640):
+        node.start()
+        archive = save(node, "?history")
+        for number in range(400):
+            node.put("/v1/kv/changed", f"{number:03}" + "x" * 500_000)
+        undo = restore(node, archive)["Undo"]
+        assert undo["History"]
+        node.output("kv", "purge", "-allow-missing", "other")  # returns the free pages to the disk
+        with (node.data_dir / "ballast").open("wb") as ballast:
+            size = shutil.disk_usage(node.data_dir).free - 200 * 1024 * 1024
+            os.posix_fallocate(ballast.fileno(), 0, size)
+        assert "history was not restored" in node.output(
+            "snapshot", "restore", f"-undo={undo['ID']}"
+        )
+        assert value(node, "changed").startswith("399")
 
 
 @pytest.mark.parametrize("reused", [False, True])
