@@ -49,9 +49,6 @@ static void watch_kind(struct api_req *r, struct api_resource *res, enum reg_acl
         handler_watch(res, REG_W_ACL_ROLES, none);
         res->private_body = true; /* what has expired is not shown, and nothing tells of that */
     }
-    if (kind == REG_ACL_METHOD) {
-        res->private_body = true; /* the caller's permissions decide on ServiceAccountJWT */
-    }
     res->index = reg_index(r->reader, reg_acl_watch(kind), none);
 }
 
