@@ -11,6 +11,7 @@
 #include "base/rand.h"
 #include "base/vector.h"
 #include "registry/acl/acl_replica.h"
+#include "registry/author.h"
 
 enum {
     POLICY_BUCKETS = 16, /* and as many for roles */
@@ -244,6 +245,10 @@ void acl_diff_plan_add(struct acl_diff_plan *plan, enum reg_acl_verb verb, struc
     const uint64_t index = verb == REG_ACL_REPLICATE ? plan->local_index : 0;
     reg_command_acl(&command,
                     &(struct reg_acl_op){.verb = (uint8_t)verb, .reset = index, .object = object});
+    if (verb == REG_ACL_DELETE) {
+        /* An empty author makes history store the time, which shows that this is no expiry. */
+        reg_command_sign(&command, &(struct reg_author){0});
+    }
     buf_put_bytes(&plan->commands, buf_slice(&command));
     plan->commands.failed = plan->commands.failed || !buf_ok(&command);
     buf_fini(&command);

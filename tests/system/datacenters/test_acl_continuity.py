@@ -8,6 +8,7 @@ import uuid
 import msgpack
 import pytest
 
+from tests.support.clock_shim import Clocks
 from tests.support.harness import MANAGEMENT_TOKEN, client_options, until
 from tests.system.datacenters.federation import (
     KEY,
@@ -216,3 +217,20 @@ def test_a_secondary_does_not_replicate_from_a_cluster_that_one_of_its_servers_r
     assert not is_known(running[0], secret)
     outdated.output("force-leave", "-wan", f"{lost.name}.dc1")
     wait_known(outdated, secret)
+
+
+def test_a_replicated_deletion_does_not_become_an_expiry(server, tmp_path):
+    clocks = Clocks(tmp_path)
+    primary = server(acl=True, config=settings("dc1"))
+    node = server(**secondary("dc2", primary), env=clocks.env)
+    token = primary.put("/v1/acl/token", {"Description": "early", "ExpirationTTL": "1m"})
+    wait_known(node, token["SecretID"])
+    primary.delete(f"/v1/acl/token/{token['AccessorID']}")
+
+    def summaries():
+        return [event["Summary"] for event in node.get("/v1/x/events?type=acl")]
+
+    until("the deletion", lambda: "deleted token early" in summaries())
+    clocks.shift(120, 120)
+    node.put("/v1/kv/unrelated", "")
+    assert "deleted token early" in summaries()
