@@ -250,8 +250,9 @@ static int rewrite_and_replace(struct rewrite *rewrite,
         archive_writer_meta(rewrite->writer, meta, "", ""); /* a restore ignores the server */
         rc = rewrite_rows(rewrite, meta, error);
     }
-    if (rc == 0 && (rc = archive_writer_end(rewrite->writer)) != 0) {
-        (void)err_set(error, rc, "cannot rewrite %s: %s", rewrite->path, err_text(rc));
+    const int end_rc = rc == 0 ? archive_writer_end(rewrite->writer) : 0;
+    if (end_rc != 0) {
+        rc = err_set(error, end_rc, "cannot rewrite %s: %s", rewrite->path, err_text(end_rc));
     }
     archive_writer_free(rewrite->writer);
     if (rc != 0) {
