@@ -108,6 +108,14 @@ static int admission_check(const struct peer_filter *self, int fd, bool is_known
                    ip_format(peer, text));
 }
 
+static void admission_configure(struct peer_admission *admission, const struct config *c)
+{
+    const bool is_unrestricted = c->http_access.n_writers == 0 && c->http_access.n_blocked == 0;
+    atomic_store(&admission->admits_all, c->allow_unauthenticated_peers || c->rpc.verify_incoming);
+    atomic_store(&admission->is_http_unrestricted, is_unrestricted);
+    atomic_store(&admission->is_https_unrestricted, is_unrestricted && !c->https.verify_incoming);
+}
+
 struct peer_admission *peer_admission_new(const struct peer_admission_options *options)
 {
     const struct config *c = options->config;
@@ -126,7 +134,7 @@ struct peer_admission *peer_admission_new(const struct peer_admission_options *o
                                             .setting = "serf_wan_allowed_cidrs",
                                             .networks = c->wan_networks,
                                             .n_networks = c->wan_allowed_cidrs.n};
-    peer_admission_reload(admission, c);
+    admission_configure(admission, c);
     return admission;
 }
 
@@ -137,13 +145,7 @@ void peer_admission_free(struct peer_admission *admission)
 
 void peer_admission_reload(struct peer_admission *admission, const struct config *fresh)
 {
-    const bool is_unrestricted =
-        fresh->http_access.n_writers == 0 && fresh->http_access.n_blocked == 0;
-    atomic_store(&admission->admits_all,
-                 fresh->allow_unauthenticated_peers || fresh->rpc.verify_incoming);
-    atomic_store(&admission->is_http_unrestricted, is_unrestricted);
-    atomic_store(&admission->is_https_unrestricted,
-                 is_unrestricted && !fresh->https.verify_incoming);
+    admission_configure(admission, fresh);
 }
 
 const struct peer_filter *peer_admission_lan(const struct peer_admission *admission)
