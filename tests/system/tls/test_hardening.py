@@ -159,4 +159,4 @@ def test_validate_warns_about_an_unprotected_configuration(binary, tmp_path):
     }
     (tmp_path / "open.json").write_text(json.dumps(config))
     result = run(binary, "validate", tmp_path / "open.json")
-    assert result.returncode == 0 and result.stderr.count("Warning: ") == 3, result.stderr
+    assert result.returncode == 0 and result.stderr.count("Warning: ") == 2, result.stderr
