@@ -59,18 +59,29 @@ containers:
       - -ec
       - |
         exec >/dev/null # the commands print secrets
+        status=0
+        # Each secret has its own policy, whose description records that the token was created.
         create() {
-            policy={{ include "rollcall.fullname" $root }}-$1 file=/etc/rollcall/credentials/$1-token
-            rollcall acl policy update -name="$policy" -rules="$2" 2>&1 ||
-                rollcall acl policy create -name="$policy" -rules="$2"
-            rollcall acl token read -self -token-file="$file" 2>&1 ||
+            file=/etc/rollcall/credentials/$1-token mark="Its token was created"
+            policy={{ include "rollcall.fullname" $root }}-$1-`tr -d '\r\n' <"$file" | sha256sum | cut -c1-10`
+            current=`rollcall acl policy update -name="$policy" -rules="$2" 2>/dev/null ||
+                rollcall acl policy create -name="$policy" -rules="$2"`
+            if ! rollcall acl token read -self -token-file="$file" 2>&1; then
+                if echo "$current" | grep -q "$mark"; then
+                    echo "$1-token was deleted, and is not created again; replace it in the Secret {{ .secret }}" >&2
+                    status=1
+                    return
+                fi
                 rollcall acl token create -description="$policy" -policy-name="$policy" -secret="`cat "$file"`"
+            fi
+            rollcall acl policy update -name="$policy" -description="$mark"
         }
         until rollcall acl token read -self; do sleep 2; done
         {{- range $name, $rules := .rules }}
         {{- $keys = append $keys (print $name "-token") }}
         create {{ $name }} '{{ join " " $rules }}'
         {{- end }}
+        exit $status
     env: {{- include "rollcall.apiEnv" (list $root $management) | nindent 6 }}
     securityContext: {{- include "rollcall.containerSecurityContext" $root | nindent 6 }}
     resources:

@@ -1,0 +1,43 @@
+"""The chart's handling of keys and tokens, as far as it needs no Kubernetes cluster."""
+
+import subprocess
+import uuid
+
+import pytest
+
+from tests.packaging.deploy.test_files import render_chart, rendered_pod
+
+pytestmark = [pytest.mark.release, pytest.mark.long]
+
+
+def test_job_does_not_create_a_deleted_token_again(server, binary, tmp_path):
+    def run_job(agent_token):
+        (tmp_path / "agent-token").write_text(agent_token)
+        command = [*shell, script]
+        return subprocess.run(command, env=env, capture_output=True, text=True, check=False)
+
+    def read_token(secret):
+        return node.request("GET", "/v1/acl/token/self", token=secret)
+
+    node = server(acl=True)
+    documents = render_chart({"client": {"enabled": True}, "serviceMonitor": {"enabled": True}})
+    *shell, script = rendered_pod(documents, "Job")["spec"]["containers"][0]["command"]
+    script = script.replace("/etc/rollcall/credentials", str(tmp_path))
+    (tmp_path / "rollcall").symlink_to(binary)
+    env = node.cli_env() | {"PATH": f"{tmp_path}:/usr/bin:/bin"}
+    old, new, first_monitor, second_monitor = (str(uuid.uuid4()) for _ in range(4))
+    (tmp_path / "monitor-token").write_text(first_monitor)
+    assert [run_job(old).returncode for _ in range(2)] == [0, 0]
+
+    node.delete(f"/v1/acl/token/{read_token(old).json()['AccessorID']}")
+    (tmp_path / "monitor-token").write_text(second_monitor)
+    result = run_job(old)
+    assert read_token(old).status == 403
+    assert result.returncode == 1 and "agent-token was deleted" in result.stderr
+    assert old not in result.stdout + result.stderr
+    assert read_token(second_monitor).status == 200
+
+    assert run_job(new).returncode == 0
+    assert read_token(new).status == 200
+    assert run_job(old).returncode == 1  # as after `helm rollback`
+    assert read_token(old).status == 403
