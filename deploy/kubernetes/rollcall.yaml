@@ -22,6 +22,8 @@ metadata:
   labels:
     app.kubernetes.io/instance: rollcall
     app.kubernetes.io/name: rollcall
+  annotations:
+    rollcall/credentials: "rollcall-credentials"
 data:
   # The number of servers that bootstrap the cluster. It is kept here so that scaling does not restart the pods.
   servers: "3"
@@ -90,8 +92,6 @@ metadata:
   labels:
     app.kubernetes.io/instance: rollcall
     app.kubernetes.io/name: rollcall
-  annotations:
-    rollcall/credentials: "rollcall-credentials"
 spec:
   replicas: 3
   serviceName: rollcall-servers

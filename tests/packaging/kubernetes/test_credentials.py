@@ -119,3 +119,36 @@ def test_values_disable_acls_but_keep_the_keys(kube):
     assert kube.names("jobs") == []
     assert [status(pod, "/v1/kv/a") for pod in kube.agents()] == [404] * 3
     assert kube.servers()[0].get("/v1/agent/self")["Stats"]["serf_lan"]["encrypted"] == "true"
+
+
+def mounted_credentials(kube):
+    volumes = kube.get("statefulset", "rollcall")["spec"]["template"]["spec"]["volumes"]
+    return [each["secret"]["secretName"] for each in volumes if each["name"] == "credentials"]
+
+
+def test_installation_on_volumes_without_their_secret_fails(kube):
+    kube.install({"replicas": 1})
+    kube.wait_rolled_out()
+    kube.helm("uninstall", "rollcall")
+    kube.kubectl("delete", "secret", "rollcall-credentials")
+    assert "credentials.enabled=false" in kube.helm("install", "rollcall", CHART, status=1)
+
+
+def test_upgrade_does_not_return_to_replaced_credentials(kube):
+    kube.install({"replicas": 0})
+    kube.upgrade({"credentials": {"secret": "second"}})
+    upgrade = ["upgrade", "rollcall", CHART, "--set=replicas=0"]
+    assert "set credentials.secret=second" in kube.helm(*upgrade, status=1)
+    kube.kubectl("delete", "statefulset", "rollcall", "--cascade=orphan")  # to grow the volumes
+    assert "set credentials.secret=second" in kube.helm(*upgrade, status=1)
+
+
+@pytest.mark.parametrize("kube", [3, 4], indirect=True, ids=["helm3", "helm4"])
+def test_credentials_return_when_they_are_enabled_again(kube):
+    kube.install({"replicas": 0})
+    first = credentials(kube)
+    kube.upgrade({"credentials": {"enabled": False}})
+    assert mounted_credentials(kube) == []
+    kube.upgrade({"credentials": {"enabled": True}})
+    assert mounted_credentials(kube) == ["rollcall-credentials"]
+    assert credentials(kube) == first

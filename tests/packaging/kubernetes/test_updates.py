@@ -98,7 +98,8 @@ def test_guide_secures_an_earlier_release(kube, previous_chart):
     kube.wait_agents()
     kube.load.stop()
     kube.helm("uninstall", "rollcall")
-    assert "Secure an earlier release" in kube.install(AGENTS)  # on the same volumes
+    notes = kube.install(AGENTS | {"credentials": {"enabled": False}})  # on the same volumes
+    assert "Secure an earlier release" in notes
     kube.wait_rolled_out()
     kube.follow_guide("### Use your own Secret")
     kube.follow_guide("### Secure an earlier release")

@@ -7,19 +7,29 @@ release that was installed without that Secret keeps running without it, because
 {{- include "rollcall.fullname" . }}-credentials
 {{- end }}
 
-{{- /* "true" if the servers or their volumes exist, and have never used a Secret with credentials. */}}
+{{- /*
+The name of the Secret that the servers used last, or empty. Their ConfigMap records it, because the StatefulSet is
+deleted to grow the volumes.
+*/}}
+{{- define "rollcall.lastCredentials" }}
+{{- dig "metadata" "annotations" "rollcall/credentials" "" (lookup "v1" "ConfigMap" .Release.Namespace (include "rollcall.fullname" .)) }}
+{{- end }}
+
+{{- /* "true" if the servers exist, and have never had credentials. It fails if they may have other than the generated ones. */}}
 {{- define "rollcall.predatesCredentials" }}
 {{- $name := include "rollcall.fullname" . }}
 {{- $generatedName := include "rollcall.generatedSecretName" . }}
 {{- $generated := lookup "v1" "Secret" .Release.Namespace $generatedName }}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
-{{- $used := dig "metadata" "annotations" "rollcall/credentials" "" . }}
-{{- if not $used }}true
+{{- $used := include "rollcall.lastCredentials" . }}
+{{- if $used }}
+{{- if ne $used $generatedName }}
+{{- fail (printf "the servers use the Secret %s, but credentials.secret is empty; set credentials.secret=%s" $used $used) }}
 {{- else if not $generated }}
-{{- fail (printf "the servers use the Secret %s, and would reject newly generated keys; restore the Secret %s, or set credentials.secret" $used $generatedName) }}
+{{- fail (printf "the servers use the Secret %s, and would reject newly generated keys; restore that Secret, or set credentials.secret" $used) }}
 {{- end }}
-{{- else }}
-{{- if and (not $generated) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name)) }}true{{ end }}
+{{- else if lookup "v1" "ConfigMap" .Release.Namespace $name }}true
+{{- else if and (not $generated) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name)) }}
+{{- fail (printf "the volume claim data-%s-0 exists, but the Secret %s does not; set credentials.secret to a Secret with the credentials of that data, or set credentials.enabled=false if it has none" $name $generatedName) }}
 {{- end }}
 {{- end }}
 

@@ -48,6 +48,10 @@ kind: ConfigMap
 metadata:
   name: {{ quote $name }}
   labels: {{- toYaml $labels | nindent 4 }}
+  {{- with $credentials | default (include "rollcall.lastCredentials" .) }}
+  annotations:
+    rollcall/credentials: {{ quote . }}
+  {{- end }}
 data:
   # The number of servers that bootstrap the cluster. It is kept here so that scaling does not restart the pods.
   servers: {{ .Values.replicas | quote }}
@@ -141,10 +145,6 @@ kind: StatefulSet
 metadata:
   name: {{ quote $name }}
   labels: {{- toYaml $labels | nindent 4 }}
-  {{- with $credentials }}
-  annotations:
-    rollcall/credentials: {{ quote . }}
-  {{- end }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ $name }}-servers
