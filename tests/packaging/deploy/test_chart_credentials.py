@@ -9,6 +9,8 @@ from tests.packaging.deploy.test_files import render_chart, rendered_pod
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
 
+NO_CREDENTIALS = {"credentials": {"enabled": False}}
+
 
 def test_job_does_not_create_a_deleted_token_again(server, binary, tmp_path):
     def run_job(agent_token):
@@ -41,3 +43,17 @@ def test_job_does_not_create_a_deleted_token_again(server, binary, tmp_path):
     assert read_token(new).status == 200
     assert run_job(old).returncode == 1  # as after `helm rollback`
     assert read_token(old).status == 403
+
+
+@pytest.mark.parametrize(
+    ("tag", "is_old"),
+    [("0.4.0", True), ("v0.3.0-minimal", True), (0.4, True), ("", False), ("0.40.0", False)],
+)
+def test_only_an_old_image_gets_bootstrap_strict(tag, is_old):
+    pod = rendered_pod(render_chart(NO_CREDENTIALS | {"image": {"tag": tag}}))
+    assert ("-bootstrap-strict" in pod["spec"]["containers"][0]["args"]) == is_old
+
+
+def test_chart_rejects_credentials_that_the_image_cannot_read():
+    with pytest.raises(AssertionError, match=r"credentials need 0\.5\.0"):
+        render_chart({"image": {"tag": "0.4.0"}})

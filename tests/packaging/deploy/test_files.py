@@ -394,7 +394,7 @@ def test_chart_rejects_an_invalid_value(name, values):
         render_chart(values)
 
 
-@pytest.mark.parametrize("tag", [20261225, 0.2, 0, "1.10"])
+@pytest.mark.parametrize("tag", [20261225, 0.7, 0, "1.10"])
 def test_chart_accepts_a_numeric_image_tag(tag):
     [container] = rendered_pod(render_chart({"image": {"tag": tag}}))["spec"]["containers"]
     assert container["image"] == f"rollcall:{tag}"

@@ -38,6 +38,11 @@ Templates that the workloads share. Each takes the chart's context, unless its c
 {{- printf "%s:%s" .Values.image.repository (default .Chart.AppVersion $tag) | quote }}
 {{- end }}
 
+{{- /* "true" if image.tag names a release before 0.5.0. Any other tag is assumed to have the chart's version. */}}
+{{- define "rollcall.hasOldImage" }}
+{{- if regexMatch `^v?0\.[0-4]($|[^0-9])` (toString .Values.image.tag) }}true{{ end }}
+{{- end }}
+
 {{- define "rollcall.podSecurityContext" -}}
 runAsNonRoot: true
 runAsUser: 8500

@@ -11,6 +11,9 @@
 {{- $_ := set $config "performance" (dict "leave_drain_time" "5s") }}
 {{- $_ := set $config "leave_after_terminate" true }}
 {{- $credentials := include "rollcall.credentials" . }}
+{{- if and $credentials (include "rollcall.hasOldImage" .) }}
+{{- fail (printf "image.tag is %v, but the credentials need 0.5.0 or later; use a newer image, or set credentials.enabled=false" .Values.image.tag) }}
+{{- end }}
 {{- /* The settings that are read from the credentials, with their keys. */}}
 {{- $secretSettings := ternary dict (dict "encrypt_servers" "encrypt-servers") (empty $credentials) }}
 {{- if include "rollcall.tokens" . }}
@@ -216,6 +219,9 @@ spec:
             - agent
             - -server
             - -bootstrap-expect=$(SERVERS)
+            {{- if include "rollcall.hasOldImage" . }}
+            - -bootstrap-strict # a new pod never starts a second cluster
+            {{- end }}
             - -node=$(POD_NAME)
             - -advertise=$(POD_IP)
             {{- if contains "DualStack" ($service.ipFamilyPolicy | default "") }}
