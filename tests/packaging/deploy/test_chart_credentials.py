@@ -1,11 +1,13 @@
 """The chart's handling of keys and tokens, as far as it needs no Kubernetes cluster."""
 
+import json
 import subprocess
 import uuid
 
 import pytest
 
-from tests.packaging.deploy.test_files import render_chart, rendered_pod
+from tests.packaging.deploy.shipped import run
+from tests.packaging.deploy.test_files import render_chart, rendered_pod, settings_of
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
 
@@ -57,3 +59,15 @@ def test_only_an_old_image_gets_bootstrap_strict(tag, is_old):
 def test_chart_rejects_credentials_that_the_image_cannot_read():
     with pytest.raises(AssertionError, match=r"credentials need 0\.5\.0"):
         render_chart({"image": {"tag": "0.4.0"}})
+
+
+def test_only_a_release_without_credentials_admits_peers_without_a_key():
+    assert json.loads(settings_of(render_chart(NO_CREDENTIALS)))["allow_unauthenticated_peers"]
+    assert "allow_unauthenticated_peers" not in settings_of(render_chart({}))
+
+
+def test_pinned_image_accepts_the_settings(previous_binary, tmp_path):
+    tag = run(previous_binary, "version").split()[1]
+    documents = render_chart(NO_CREDENTIALS | {"image": {"tag": tag}})
+    (tmp_path / "settings.json").write_text(settings_of(documents))
+    run(previous_binary, "validate", "-quiet", tmp_path)

@@ -92,6 +92,20 @@ def test_previous_release_is_upgraded_and_rolled_back(kube, previous_chart, valu
     kube.assert_one_complete_cluster()
 
 
+def test_earlier_release_with_acls_and_no_key_admits_new_pods(kube, previous_chart):
+    def wait_servers(count):
+        kube.wait_rolled_out()
+        path = "/v1/status/peers"
+        until("the peers", lambda: all(len(p.get(path) or []) == count for p in kube.servers()))
+
+    kube.install({"replicas": 1, "config": {"acl": secure_release.ACL}}, previous_chart)
+    wait_servers(1)
+    assert "Secure an earlier release" in kube.upgrade()
+    wait_servers(1)
+    kube.upgrade({"replicas": 3})
+    wait_servers(3)
+
+
 def test_guide_secures_an_earlier_release(kube, previous_chart):
     kube.install(AGENTS, previous_chart)
     kube.start_load()

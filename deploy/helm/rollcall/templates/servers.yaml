@@ -14,6 +14,10 @@
 {{- if and $credentials (include "rollcall.hasOldImage" .) }}
 {{- fail (printf "image.tag is %v, but the credentials need 0.5.0 or later; use a newer image, or set credentials.enabled=false" .Values.image.tag) }}
 {{- end }}
+{{- if not (or $credentials (include "rollcall.hasOldImage" .)) }}
+{{- /* Servers with ACLs and no key would refuse new pods. An old image admits them, and rejects this setting. */}}
+{{- $_ := set $config "allow_unauthenticated_peers" true }}
+{{- end }}
 {{- /* The settings that are read from the credentials, with their keys. */}}
 {{- $secretSettings := ternary dict (dict "encrypt_servers" "encrypt-servers") (empty $credentials) }}
 {{- if include "rollcall.tokens" . }}
