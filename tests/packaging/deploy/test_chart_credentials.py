@@ -6,12 +6,18 @@ import uuid
 
 import pytest
 
-from tests.packaging.deploy.shipped import run
+from tests.packaging.deploy.shipped import by_kind, run
 from tests.packaging.deploy.test_files import render_chart, rendered_pod, settings_of
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
 
 NO_CREDENTIALS = {"credentials": {"enabled": False}}
+GENERATED = {"credentials": None}
+
+
+def generated_secret(config):
+    documents = render_chart(GENERATED | {"config": config})
+    return by_kind(each for each in documents if each.get("immutable"))["Secret"]["data"]
 
 
 def test_job_does_not_create_a_deleted_token_again(server, binary, tmp_path):
@@ -71,3 +77,27 @@ def test_pinned_image_accepts_the_settings(previous_binary, tmp_path):
     documents = render_chart(NO_CREDENTIALS | {"image": {"tag": tag}})
     (tmp_path / "settings.json").write_text(settings_of(documents))
     run(previous_binary, "validate", "-quiet", tmp_path)
+
+
+@pytest.mark.parametrize(
+    "config",
+    [
+        {"retry_join": ["other"]},
+        {"retry_join_wan": ["other"]},
+        {"start_join": ["other"]},
+        {"start_join_wan": ["other"]},
+        {"primary_datacenter": "dc2"},
+        {"acl_datacenter": "dc2"},
+    ],
+    ids=lambda config: next(iter(config)),
+)
+def test_chart_generates_no_credentials_for_servers_that_join_others(config):
+    with pytest.raises(AssertionError, match=r"set credentials\.secret"):
+        render_chart(GENERATED | {"config": config})
+    render_chart({"config": config})
+    render_chart(NO_CREDENTIALS | {"config": config})
+
+
+def test_chart_generates_credentials_for_the_primary_datacenter():
+    config = {"datacenter": "eu", "primary_datacenter": "eu", "retry_join_wan": []}
+    assert "encrypt-servers" in generated_secret(config)

@@ -4,6 +4,11 @@
 {{- $data := dig "data" dict (lookup "v1" "Secret" .Release.Namespace $generatedName) }}
 {{- if not $data }}
 {{- $config := .Values.config | default dict }}
+{{- $primary := $config.primary_datacenter | default $config.acl_datacenter }}
+{{- $isSecondary := and $primary (ne (lower $primary) (lower (include "rollcall.datacenter" .))) }}
+{{- if or $isSecondary $config.retry_join $config.retry_join_wan $config.start_join $config.start_join_wan }}
+{{- fail "config names other servers or another primary datacenter, which would reject newly generated keys; set credentials.secret to a Secret with their credentials, or set credentials.enabled=false" }}
+{{- end }}
 {{- $key := dig "data" "encrypt" "" (lookup "v1" "Secret" .Release.Namespace $name) | b64dec }}
 {{- $_ := set $data "encrypt" ($config.encrypt | default $key | default (randBytes 32) | b64enc) }}
 {{- $_ := set $data "encrypt-servers" (randBytes 32 | b64enc) }}
