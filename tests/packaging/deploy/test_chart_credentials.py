@@ -1,5 +1,6 @@
 """The chart's handling of keys and tokens, as far as it needs no Kubernetes cluster."""
 
+import base64
 import json
 import subprocess
 import uuid
@@ -101,3 +102,16 @@ def test_chart_generates_no_credentials_for_servers_that_join_others(config):
 def test_chart_generates_credentials_for_the_primary_datacenter():
     config = {"datacenter": "eu", "primary_datacenter": "eu", "retry_join_wan": []}
     assert "encrypt-servers" in generated_secret(config)
+
+
+@pytest.mark.parametrize(
+    "config",
+    [
+        {"acl": {"tokens": {"initial_management": "t-1"}}},
+        {"acl": {"tokens": {"master": "t-1"}}},
+        {"acl_master_token": "t-1"},
+    ],
+    ids=["initial_management", "master", "acl_master_token"],
+)
+def test_generated_secret_has_the_configured_management_token(config):
+    assert base64.b64decode(generated_secret(config)["management-token"]) == b"t-1"

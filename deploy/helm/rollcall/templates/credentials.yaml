@@ -12,7 +12,7 @@
 {{- $key := dig "data" "encrypt" "" (lookup "v1" "Secret" .Release.Namespace $name) | b64dec }}
 {{- $_ := set $data "encrypt" ($config.encrypt | default $key | default (randBytes 32) | b64enc) }}
 {{- $_ := set $data "encrypt-servers" (randBytes 32 | b64enc) }}
-{{- $management := dig "acl" "tokens" "initial_management" (dig "acl" "tokens" "master" "" $config) $config }}
+{{- $management := dig "acl" "tokens" "initial_management" "" $config | default (dig "acl" "tokens" "master" "" $config) | default $config.acl_master_token }}
 {{- $_ := set $data "management-token" ($management | default uuidv4 | b64enc) }}
 {{- range list "agent-token" "sync-token" "monitor-token" }}
 {{- $_ := set $data . (uuidv4 | b64enc) }}
