@@ -202,6 +202,21 @@ def test_compose_services_form_a_closed_cluster_that_resolves_names(cluster):
         assert node.request("PUT", "/v1/kv/a", "1", token=MANAGEMENT_TOKEN).status == 200
 
 
+def test_container_guide_creates_private_and_ignored_secrets_once(tmp_path):
+    page = (ROOT / "docs/guides/containers.md").read_text()
+    stand_ins = "umask 022; docker() { :; }; uuidgen() { cat /proc/sys/kernel/random/uuid; }\n"
+    contents = {}
+    for block in re.findall(r"```sh\n(.*?)```", page, re.DOTALL) * 2:
+        run("sh", "-ec", stand_ins + block, cwd=tmp_path)
+        for path in tmp_path.iterdir():
+            assert contents.setdefault(path.name, path.read_text()) == path.read_text()
+            assert path.stat().st_mode & 0o077 == 0
+    assert set(contents) == {".env", "management.token"}
+    for name in contents:
+        assert name in (ROOT / ".gitignore").read_text().splitlines()
+        assert f"**/{name}" in (ROOT / ".dockerignore").read_text().splitlines()
+
+
 def test_configuration_files_are_valid(binary):
     for_other_programs = {"dist", "helm", "monitoring"}
     files = DEPLOY.rglob("*.json")
