@@ -1,6 +1,7 @@
 # A web server with a client agent, added to the three servers of compose.yaml. While they run, create its token:
 #
-#   rollcall acl token create -http-addr=127.0.0.1:8501 -service-identity=web -node-identity=web-1:dc1
+#   CONSUL_HTTP_TOKEN=$(sed -n 's/^ROLLCALL_MANAGEMENT_TOKEN=//p' .env) \
+#       rollcall acl token create -http-addr=127.0.0.1:8501 -service-identity=web -node-identity=web-1:dc1
 #
 # Add its SecretID to .env as WEB_TOKEN, and run:
 #

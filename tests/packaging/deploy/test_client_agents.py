@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shlex
 
 import pytest
@@ -56,7 +57,18 @@ def test_daemon_set_with_tls_never_mounts_the_key_of_the_servers():
         render_chart({**TLS_VALUES, "client": {"enabled": True}})
 
 
-def test_compose_agent_joins_and_registers_its_service(hosts):
+def create_compose_token(server, node_name, directory):
+    """Run the first command in the comment of compose.client.yaml, and return the new secret."""
+    comment = (DEPLOY / "container/compose.client.yaml").read_text().split("\n#\n")[1]
+    command = comment.replace("#", "").replace("127.0.0.1:8501", server.http_address)
+    (directory / ".env").write_text(f"ROLLCALL_MANAGEMENT_TOKEN={server.token}\n")
+    (directory / "rollcall").symlink_to(server.binary)
+    env = {"PATH": f"{directory}:/usr/bin:/bin"}
+    output = run("sh", "-ec", command.replace("web-1", node_name), env=env, cwd=directory)
+    return re.search(r"SecretID: +(\S+)", output)[1]
+
+
+def test_compose_agent_joins_and_registers_its_service(hosts, tmp_path):
     server, agent = hosts
     [compose] = load_yaml((DEPLOY / "container/compose.client.yaml").read_text())
     service = compose["services"]["web-agent"]
@@ -65,8 +77,7 @@ def test_compose_agent_joins_and_registers_its_service(hosts):
     agent.args = [*replace_values(service["command"][1:], local), f"-client={agent.host}"]
     # The test has no web server, so the check is pointed at the agent itself.
     target = f"{agent.http_address}/v1/agent/version"
-    create = ["acl", "token", "create", "-service-identity=web", "-format=json"]
-    token = json.loads(server.output(*create, f"-node-identity={agent.name}:dc1"))["SecretID"]
+    token = create_compose_token(server, agent.name, tmp_path)
     env = compose_environment(service, ROLLCALL_ENCRYPT=KEY, WEB_TOKEN=token)
     agent.env = {name: value.replace("127.0.0.1:80/", target) for name, value in env.items()}
     agent.start()
