@@ -7,6 +7,7 @@
 #include "base/hash.h"
 #include "base/text/json_emit.h"
 #include "registry/acl/acl_builtin.h"
+#include "registry/acl/acl_mode.h"
 #include "registry/acl/acl_replica.h"
 #include "registry/acl/acl_revocation.h"
 #include "registry/catalog/owned.h"
@@ -18,9 +19,12 @@
 int report_begin(struct restore_report *report, struct reg *store, bool is_secondary)
 {
     const int rc = reg_reader_open(store, NULL, NULL, &report->reader);
-    if (rc == 0 && is_secondary) {
+    if (rc == 0) {
+        struct acl_agreed live;
         reg_read_begin(report->reader);
-        report->keeps_global = acl_origin(report->reader) == ACL_ORIGIN_PRIMARY;
+        acl_agreed(report->reader, &live);
+        report->keeps_global = is_secondary && acl_origin(report->reader) == ACL_ORIGIN_PRIMARY;
+        report->disables_acls = live.on && !report->keeps_global;
         reg_read_end(report->reader);
     }
     return rc;
@@ -53,6 +57,9 @@ void report_add_acl(struct restore_report *report, struct slice row)
     }
     if (saved.kind == REG_ACL_SYSTEM && acl_origin_of(&saved) == ACL_ORIGIN_PRIMARY) {
         report->has_replica = true;
+    }
+    if (acl_record_enables(&saved)) {
+        report->disables_acls = false;
     }
     if (saved.kind != REG_ACL_TOKEN || (report->keeps_global && !saved.local)) {
         lockout_add(&report->lockout, &saved, false);

@@ -42,6 +42,7 @@ struct restore_report {
     bool keeps_global;     /* the restore leaves the global tokens unchanged */
     bool has_replica;      /* the archive has ACLs that were replicated from a primary */
     struct buf kept;       /* u64 hash of the accessor ID of each token that both states have */
+    bool disables_acls;    /* only the live state records that ACLs are enabled */
     bool locks_out;        /* because of revocations, no token would have acl:write */
     struct lockout lockout;
     struct report_tokens restored;

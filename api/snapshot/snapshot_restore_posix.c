@@ -446,6 +446,13 @@ static int check_fits(struct restoring *w)
             "first ACL replication, and try again. If it keeps failing, correct the error in "
             "/v1/acl/replication first");
     }
+    const bool follows_cluster = w->server->acl != NULL && w->server->acl->cluster_enables;
+    if (w->report.disables_acls && follows_cluster && w->undoes == 0 && !is_kv_only(w)) {
+        return err_set(&w->e, E_DENIED,
+                       "the restore would disable ACLs, because the snapshot has none; nothing was "
+                       "changed. Set acl.enabled and acl.tokens.initial_management (in an image: "
+                       "ROLLCALL_MANAGEMENT_TOKEN) on the servers, or use -kv-only");
+    }
     if (w->report.locks_out && !w->report.keeps_global) {
         return err_set(&w->e, E_DENIED,
                        "the restore would leave no token with acl:write, because those in the "

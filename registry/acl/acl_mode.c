@@ -2,17 +2,24 @@
  * versions that do not know it replicate it, and have it in their snapshots. */
 #include "registry/acl/acl_mode.h"
 
+bool acl_record_enables(const struct reg_acl *record)
+{
+    return record->kind == REG_ACL_SYSTEM &&
+           (slice_is(record->id, "system") ? record->create_index != 0
+                                           : slice_is(record->id, "settings") && record->local);
+}
+
 void acl_agreed(struct reg_reader *rd, struct acl_agreed *out)
 {
     struct reg_acl a;
     *out = (struct acl_agreed){0};
     if (reg_acl_find(rd, REG_ACL_SYSTEM, SLICE_LIT("system"), &a)) {
-        out->on = a.create_index != 0;
+        out->on = acl_record_enables(&a);
     }
     if (reg_acl_find(rd, REG_ACL_SYSTEM, SLICE_LIT("settings"), &a)) {
         out->told = true;
         out->all = a.local;
-        out->on = out->on || a.local;
+        out->on = out->on || acl_record_enables(&a);
         out->allow = slice_is(a.type, "allow");
     }
 }

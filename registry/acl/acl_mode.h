@@ -23,6 +23,8 @@ struct acl_mode {
     bool allow;
 };
 
+/* Returns true if @record says that the cluster has ACLs. */
+bool acl_record_enables(const struct reg_acl *record);
 /* Between reg_read_begin() and reg_read_end(). */
 void acl_agreed(struct reg_reader *rd, struct acl_agreed *out);
 /* For the settings @c of this server; the same. */

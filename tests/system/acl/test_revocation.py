@@ -149,6 +149,22 @@ def test_restore_that_would_lock_the_operator_out_is_refused(server, link):
     assert works(node, first)
 
 
+def test_restore_does_not_disable_the_acls_of_the_cluster(server):
+    archive = save(server())
+    node = server(acl=True)
+    configured = node.config["acl"]
+    node.config["acl"] = None
+    node.restart()
+    response = node.request("PUT", "/v1/snapshot", archive)
+    assert response.status == 500 and "would disable ACLs" in response.text
+    assert node.request("PUT", "/v1/kv/a", b"1", token=None).status == 403
+
+    node.config["acl"] = configured
+    node.restart()
+    restore(node, archive)
+    assert node.request("PUT", "/v1/kv/a", b"1", token=None).status == 403
+
+
 def test_kept_management_token_works_with_a_snapshot_of_another_salt(server):
     node = server(acl=True)
     archive, initial = save(node), node.get("/v1/acl/token/self")
