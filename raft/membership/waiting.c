@@ -345,6 +345,9 @@ const char *waiting_summary(const struct waiting *w)
         return "This server's files were copied, so it waits for all voters. If one is permanently "
                "lost, stop this server and run: rollcall operator recover";
     }
+    if (!w->has_log && w->refused_by != NULL) {
+        return "A retry_join address has refused this server. The log has the cause and the fix";
+    }
     if (!w->has_log && w->expect == 1 && count(w, is_member) == 0) {
         return "This server waits for a response from every retry_join address. To bootstrap a "
                "new cluster instead, restart it with -bootstrap";

@@ -84,6 +84,17 @@ def test_restricted_http_api_closes_the_port(network, options):
     assert_refused(node, start_peer(network, "agent", node), *REMEDY)
 
 
+def test_refused_server_is_not_advised_to_bootstrap(network):
+    node = network.server(config=CLOSED)
+    peer = start_peer(network, "server", node, {"bootstrap_expect": 1})
+
+    def reason():
+        text = peer.request("GET", "/v1/status/ready").text
+        return "has refused this server" in text and text
+
+    assert "-bootstrap" not in until("the reason", reason)
+
+
 def test_acls_of_the_cluster_close_the_port(network):
     """A server without the setting acl.enabled follows the cluster."""
     node = network.server(**STRICT_ACLS)
