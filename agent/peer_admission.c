@@ -103,8 +103,9 @@ static int admission_check(const struct peer_filter *self, int fd, bool is_known
         return 0;
     }
     return err_set(e, E_DENIED,
-                   "new host %s needs a key: set encrypt to one key from `rollcall keygen` on all "
-                   "nodes, or set allow_unauthenticated_peers = true on all servers",
+                   "new host %s needs a key: give all nodes one encrypt key (see \"Add a key to a "
+                   "running cluster\" in the manual), or set allow_unauthenticated_peers = true on "
+                   "all servers",
                    ip_format(peer, text));
 }
 

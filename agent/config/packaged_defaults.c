@@ -148,7 +148,7 @@ int packaged_defaults_check_access(const struct config *c, struct errmsg *e)
     }
     return err_set(e, E_INVAL,
                    "a new server needs a management token or anonymous access. Use one of:\n"
-                   "  (umask 077; uuidgen >management.token) &&\n"
+                   "  [ -s management.token ] || (umask 077; uuidgen >management.token);\n"
                    "    docker run -e ROLLCALL_MANAGEMENT_TOKEN=\"$(cat management.token)\" ...\n"
                    "  docker run -e ROLLCALL_LOCAL_CONFIG='{\"acl\":{\"enabled\":false}}' ...");
 }

@@ -239,8 +239,9 @@ static int report_target(struct cli_call *call, const struct purge_target *targe
     }
     if (target->n_purged == 0 && !values->allow_missing) {
         return cli_error(
-            "Error! Nothing was purged for %s: it has no value and no history. Check "
-            "the name, or use -allow-missing if its history has expired.",
+            "Error! Nothing was purged for %s: it has no value and no history. Check the name, or "
+            "use -allow-missing if its history has expired or is only in the undo copy of a "
+            "restore.",
             name);
     }
     if (target->n_purged == 0) {
