@@ -29,7 +29,7 @@ static bool grants_acl_write(struct slice text)
     return grants;
 }
 
-static void add_links(struct buf *out, struct reg_list links)
+static void lockout_add_links(struct buf *out, struct reg_list links)
 {
     struct slice id;
     for (struct rd list = reg_list_iter(links); reg_list_next(&list, &id);) {
@@ -50,8 +50,8 @@ void lockout_add(struct lockout *lockout, const struct reg_acl *object, bool is_
     } else if (object->kind == REG_ACL_TOKEN &&
                (object->expires_ns == 0 || object->expires_ns > clock_wall_ns())) {
         struct buf *links = is_revoked ? &lockout->revoked : &lockout->valid;
-        add_links(links, object->policies);
-        add_links(links, object->roles);
+        lockout_add_links(links, object->policies);
+        lockout_add_links(links, object->roles);
     }
 }
 
