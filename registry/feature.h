@@ -136,6 +136,8 @@ enum {
     FEATURE_WAN_STALE_INDEX = 15,     /* a WAN heartbeat says how current its server's store is */
     FEATURE_RESERVED_INDEXES = 15,    /* the servers skip an index that a client agent has shown */
 
+    FEATURE_FLOOR = 15, /* of the previous release; no server applies an entry below it */
+
     FEATURE_REVOKED_TOKENS = 16, /* a deleted token is not created again */
     FEATURE_KEPT_HISTORY = 16,   /* a purge removes only its rows from the undo copies */
     FEATURE_AGENT_SECRETS = 16,  /* the catalog has the hash of each client agent's secret */

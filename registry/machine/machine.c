@@ -67,22 +67,16 @@ static int command_apply(struct reg *r, const struct reg_command *command, struc
  * can change a check, and the notifications for that are not stored. */
 static void entry_end(struct reg *r)
 {
-    const bool collects_first = r->feature_version >= FEATURE_LAZY_DERIVED_DATA;
-    if (collects_first) {
-        gc_step(r);
-        sessions_settle(r);
-    }
+    gc_step(r);
+    sessions_settle(r);
     prepared_orphans_start(r);
     catalog_settle(r);
     warmup_settle(r);
-    if (!collects_first) {
-        gc_step(r);
-    }
     routes_settle(r);
     kv_expire(r);
     acl_reap(r);
     restore_reap(r);
-    routes_read_again(r, feature_version_store(r));
+    (void)feature_version_store(r);
     history_entry_end(r);
 }
 
@@ -127,8 +121,7 @@ void reg_apply(struct reg *r,
 
 bool reg_clock_tick_due(struct reg *r, struct buf *cmd)
 {
-    const bool due = reg_feature_version(r) >= FEATURE_LOG_AGES &&
-                     clock_boot_ms() >= atomic_load(&r->last_entry_ms) + REG_CLOCK_TICK_MS;
+    const bool due = clock_boot_ms() >= atomic_load(&r->last_entry_ms) + REG_CLOCK_TICK_MS;
     if (due) {
         gc_command_noop(cmd);
     }

@@ -16,10 +16,9 @@
 
 enum { ROWS_AT_ONCE = 64 };
 
-/* What is gone through, one table after another, for names of services. The last two have all that
- * something was ever published for. */
+/* What is gone through, one table after another, for names of services. */
 static const enum table anew_tables[] = {T_SERVICES, T_KV, T_ROUTES, T_ROUTE_ERRORS};
-enum { ANEW_TABLES = sizeof anew_tables / sizeof anew_tables[0], ANEW_PUBLISHED = 2 };
+enum { ANEW_TABLES = sizeof anew_tables / sizeof anew_tables[0] };
 
 static const struct slice none = {NULL, 0};
 static const struct slice anew_key = {"routes", 6};
@@ -227,39 +226,6 @@ void routes_rebuild(struct reg *r)
     }
     index_bump(r, REG_W_ROUTES, none);
     index_bump(r, REG_W_ROUTE_USE, none);
-}
-
-void routes_read_again(struct reg *r, uint8_t before)
-{
-    if (before < FEATURE_ROUTE_SPLITS && r->feature_version >= FEATURE_ROUTE_SPLITS &&
-        tx_count(r->tx, T_ROUTE_ERRORS) > 0) {
-        index_bump(r, REG_W_ROUTES, none); /* the key of a split was a rejected route until now */
-        index_bump(r, REG_W_ROUTE_USE, none);
-    }
-    if (before >= FEATURE_ROUTE_SPLITS && before < FEATURE_SPLIT_LOOKUPS &&
-        r->feature_version >= FEATURE_SPLIT_LOOKUPS) {
-        r->all_changed = true; /* a stored split can already have the member Lookups */
-    }
-    if (before < FEATURE_METADATA_ROUTES && r->feature_version >= FEATURE_METADATA_ROUTES) {
-        /* An instance with a base path has published nothing so far, so all tables are read. */
-        const uint64_t rows = tx_count(r->tx, T_SERVICES) + tx_count(r->tx, T_ROUTES) +
-                              tx_count(r->tx, T_ROUTE_ERRORS);
-        if (rows > 0 && r->state.raft_index > 0) {
-            anew_store(r, &(struct anew){.table = 0});
-        }
-        return;
-    }
-    if ((before >= FEATURE_ROUTE_OPTIONS || r->feature_version < FEATURE_ROUTE_OPTIONS) &&
-        (before >= FEATURE_CLOSED_ROUTES || r->feature_version < FEATURE_CLOSED_ROUTES) &&
-        (before >= FEATURE_ROUTE_RELEASES || r->feature_version < FEATURE_ROUTE_RELEASES)) {
-        return;
-    }
-    const struct anew begin = {.table = ANEW_PUBLISHED, .at = {.len = 0}};
-    struct anew under_way;
-    if (tx_count(r->tx, T_ROUTES) + tx_count(r->tx, T_ROUTE_ERRORS) > 0 &&
-        (!anew_get(r, &under_way) || under_way.table >= ANEW_PUBLISHED)) {
-        anew_store(r, &begin);
-    }
 }
 
 void routes_ensure(struct tables *t)

@@ -41,9 +41,6 @@ void routes_note_range_delete(struct reg *r);
  * for a file of a version that had none. */
 void routes_rebuild(struct reg *r);
 void routes_ensure(struct tables *t);
-/* The cluster's feature version was @before until this entry. If the new version reads routes
- * differently, later entries merge the affected services again. */
-void routes_read_again(struct reg *r, uint8_t before);
 /* What of that was left for later: some of it; returns how many rows were looked at, 0: there is
  * nothing. The second: it need not be done any more. */
 unsigned routes_sweep(struct reg *r);
