@@ -16,6 +16,7 @@
 #include "base/durable.h"
 #include "base/log/log.h"
 #include "raft/log/file.h"
+#include "registry/disk/disk.h"
 
 #define CLIENT_MARK "client-agent"
 
@@ -60,7 +61,7 @@ static bool datadir_is_ours(const char *path)
         "raft",       "state", "serf", "acl-tokens.json", "lost+found", "acl-bootstrap-reset",
         "pre-restore", CLIENT_MARK, "local-state.bin", "known-servers.bin", "agent-cert.pem",
         "agent-key.pem", "consul-imported", "local-state.bin.old", "host-address",
-        "wan-servers.bin", "agent-secret"};
+        "wan-servers.bin", "agent-secret", CONVERSION_FOLDER};
     DIR *d = opendir(path);
     bool ours = d != NULL;
     for (const struct dirent *f; ours && (f = readdir(d)) != NULL;) {

@@ -7,6 +7,7 @@
  *     <data>/consul-imported -from-consul is complete: agent/import/from_consul.h
  *     <data>/raft/      the log
  *     <data>/state/     the store
+ *     <data>/before-conversion/   both from before a conversion: registry/convert/directory.h
  *
  * A client agent has no log, its store is a cache, and it has these files in addition:
  *

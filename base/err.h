@@ -30,7 +30,8 @@
     X(E_ADDRINUSE, 19, "address already in use")       \
     X(E_CONN, 20, "connection failed")                 \
     X(E_EOF, 21, "end of input")                       \
-    X(E_NOADDR, 22, "address not available")
+    X(E_NOADDR, 22, "address not available")           \
+    X(E_OUTDATED, 23, "written by an earlier release")
 
 enum err_code {
 #define X(name, value, text) name = -(value),

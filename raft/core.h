@@ -55,6 +55,7 @@
 #include "raft/readindex.h"
 #include "raft/repl.h"
 #include "raft/stall.h"
+#include "raft/trim.h"
 
 enum {
     CORE_BEAT_MS = 50,     /* core_step() runs this often even when nothing happens */
@@ -334,6 +335,7 @@ struct repl {
     struct freshness freshness;
     struct disk disk;
     struct erasure erasure;
+    struct trim trim;
     struct certificates certificates;
     struct clock_offset clock_offset;
     struct problem_exchange problem_exchange;

@@ -191,6 +191,7 @@ void core_step(struct repl *repl)
         calls_step(repl);
         members_step(repl);
         erasure_step(repl);
+        trim_step(repl);
         if (core_leads(repl) && repl->peers != NULL && !repl->propose.flight.busy) {
             guard_tell_commit(&repl->guard, core_term_of, repl);
         }

@@ -1,9 +1,7 @@
 /* The log is erased in three steps:
  *
  *  1. The writer starts a new segment after the purge. Its first entry is the boundary.
- *  2. A snapshot trims the log to the boundary. It includes a checkpoint, so no acknowledged write
- *     depends on the removed entries. libraft takes snapshots only after it has applied an entry,
- *     so this server proposes empty entries meanwhile.
+ *  2. The log is trimmed to the boundary (trim.h).
  *  3. The writer deletes the spare segments and clears the unused end of the last segment.
  *
  * logstore_erase() determines from the files whether step 1 or step 3 is due. Nothing else is
@@ -13,13 +11,9 @@
 #include "raft/core.h"
 #include "registry/disk/disk.h"
 #include "registry/disk/erasure.h"
-#include "registry/feature.h"
-#include "registry/history/history.h"
 
 enum {
-    NOOP_INTERVAL_MS = 100,
     RETRY_MS = 2000,
-    FOLLOWER_WAIT_MS = 60000, /* after this, a follower that lags needs a state transfer */
     AWAIT_MS = 30000,
     WAITERS_MAX = 1024,
     FREE_BYTES_MIN = 32 * 1024 * 1024 /* a failed allocation of a segment ends the process */
@@ -42,7 +36,6 @@ static void on_job_done(struct writer_job *job)
         erasure->retry_ms = now_ms + RETRY_MS; /* the snapshot has failed */
     }
     erasure->boundary = job->boundary;
-    erasure->boundary_ms = now_ms;
     erasure->trim_requested = false;
 }
 
@@ -66,51 +59,6 @@ static void start_job(struct repl *repl, const struct reg_erasure *request)
     writer_push(&repl->io.writer, &erasure->job);
 }
 
-static void on_noop_done(struct reg_reply *reply)
-{
-    struct erasure *erasure = container_of(reply, struct erasure, noop.reply);
-    buf_fini(&erasure->noop.cmd);
-    erasure->noop_busy = false;
-}
-
-static void propose_noop(struct repl *repl)
-{
-    struct erasure *erasure = &repl->erasure;
-    const uint64_t now_ms = core_now_ms(repl);
-    if (erasure->noop_busy || now_ms < erasure->noop_ms ||
-        reg_feature_version(repl->options.store) < FEATURE_ERASING_PURGE) {
-        return;
-    }
-    erasure->noop_ms = now_ms + NOOP_INTERVAL_MS;
-    erasure->noop =
-        (struct reg_proposal){.reply = {.to = &repl->propose.remote, .done = on_noop_done}};
-    list_init(&erasure->noop.reply.link);
-    reg_command_history(&erasure->noop.cmd, &(struct reg_history_op){.verb = REG_HISTORY_NOOP});
-    erasure->noop_busy =
-        buf_ok(&erasure->noop.cmd) && propose_push(&repl->proposer, &erasure->noop) == 0;
-    if (!erasure->noop_busy) {
-        buf_fini(&erasure->noop.cmd);
-    }
-}
-
-/* Return whether this server leads and a running follower still needs entries before the boundary.
- * Trimming them would force a state transfer, or restart one that is in progress. */
-static bool follower_needs_log(struct repl *repl)
-{
-    const struct erasure *erasure = &repl->erasure;
-    if (!core_leads(repl) || core_now_ms(repl) >= erasure->boundary_ms + FOLLOWER_WAIT_MS) {
-        return false;
-    }
-    for (unsigned i = 0; i < repl->view.n; i++) {
-        const struct reg_server *server = &repl->view.servers[i];
-        if (!server->self && server->configured && server->status == REG_SERVER_ALIVE &&
-            server->last_index < erasure->boundary) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static void advance_log(struct repl *repl, const struct reg_erasure *request)
 {
     struct erasure *erasure = &repl->erasure;
@@ -119,16 +67,11 @@ static void advance_log(struct repl *repl, const struct reg_erasure *request)
         repl->raft.last_stored < request->raft_index || core_now_ms(repl) < erasure->retry_ms) {
         return;
     }
-    if (erasure->boundary == 0 ||
-        (erasure->trim_requested && !machine_trim_is_due(&repl->machine))) {
-        start_job(repl, request);
-        return;
-    }
-    if (raft_last_applied(&repl->raft) < erasure->boundary || erasure->trim_requested) {
-        propose_noop(repl);
-    } else if (!follower_needs_log(repl)) {
-        machine_trim(&repl->machine, erasure->boundary);
+    if (erasure->boundary != 0 && !erasure->trim_requested) {
+        trim_request(repl, erasure->boundary);
         erasure->trim_requested = true;
+    } else if (erasure->boundary == 0 || !trim_is_pending(repl)) {
+        start_job(repl, request);
     }
 }
 

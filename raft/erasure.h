@@ -23,13 +23,9 @@ struct erasure {
     /* Private. */
     uint64_t log_index;   /* purges up to this registry index are erased from the log */
     uint64_t boundary;    /* the log must be trimmed to start at this entry; 0: no trim is due */
-    uint64_t boundary_ms; /* the time at which the boundary was set */
     bool trim_requested;
     uint64_t retry_ms; /* the earliest time of the next job */
     bool no_space;     /* the disk has no space for a new segment */
-    struct reg_proposal noop;
-    bool noop_busy;
-    uint64_t noop_ms;    /* the earliest time of the next empty entry */
     uint64_t seen_index; /* the newest purge that the compactor was woken for */
     struct reg_erasure_status status;
     struct list waiters; /* struct reg_cluster_req, oldest first */

@@ -145,6 +145,8 @@ enum {
     FEATURE_VERSION = 16 /* of this program: the highest value above */
 };
 
+#define FEATURE_FLOOR_RELEASE "0.4.0"
+
 /* Returns true if a cluster with the version @active waits for a finalization. A new cluster has no
  * version. Releases before FEATURE_HISTORY have a data format that the first start converts, so
  * they have no rollback to wait for. */

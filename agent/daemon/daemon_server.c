@@ -5,6 +5,7 @@
 
 #include "agent/config/config_cluster.h"
 #include "agent/config/config_exposed.h"
+#include "agent/conversion.h"
 #include "agent/daemon/daemon_parts.h"
 #include "agent/import/from_consul.h"
 #include "agent/migration/migrator.h"
@@ -15,7 +16,6 @@
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log/log.h"
-#include "registry/machine/machine.h"
 #include "registry/storage/mapping.h"
 
 /* Time limits of daemon_retire_server(). */
@@ -74,8 +74,9 @@ int daemon_start_store(struct daemon *d, struct errmsg *e)
     if (!buf_ok(&d->shared)) {
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
-    int rc = recovery_peers_json(d->dir, raft_id_of(slice_str(d->id->node_id)), d->raft_address, e);
-    return rc == 0 ? reg_open(&d->store, &store, e) : rc;
+    const uint64_t id = raft_id_of(slice_str(d->id->node_id));
+    const int rc = conversion_start_store(d->dir, id, &store, &d->store, e);
+    return rc == 0 ? recovery_peers_json(d->dir, id, d->raft_address, e) : rc;
 }
 
 /* Before the store is brought up to date, which may take them from it. */

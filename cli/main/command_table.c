@@ -78,6 +78,7 @@
     X(cli_operator_autopilot_get_config) \
     X(cli_operator_autopilot_set_config) \
     X(cli_operator_autopilot_state)      \
+    X(cli_operator_convert)              \
     X(cli_operator_feature_get)          \
     X(cli_operator_feature_list)         \
     X(cli_operator_raft_list_peers)      \

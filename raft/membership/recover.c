@@ -139,6 +139,16 @@ int recover_look(const char *dir, uint64_t id, struct recover_state *out, struct
     return rc;
 }
 
+const struct recover_server *recover_find_server(const struct recover_state *state, uint64_t id)
+{
+    for (unsigned i = 0; i < state->n_servers; i++) {
+        if (state->servers[i].id == id) {
+            return &state->servers[i];
+        }
+    }
+    return NULL;
+}
+
 /* ---- the new configuration ---- */
 
 static int by_id(const void *a, const void *b)

@@ -59,6 +59,9 @@ int recover_apply(const char *dir,
                   struct recover_state *now,
                   struct errmsg *e);
 
+/* Returns the member @id of @state, or NULL. */
+const struct recover_server *recover_find_server(const struct recover_state *state, uint64_t id);
+
 /* Returns the term of the entry that recover_apply() appends. Pure. */
 uint64_t recover_term(uint64_t current_term, uint64_t last_term);
 

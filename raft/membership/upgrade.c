@@ -21,15 +21,43 @@ enum {
     SILENCE_MAX_MS = 1000     /* a server that has been silent for longer is unreachable */
 };
 
+/* Returns the feature version of an entry with commands, and otherwise @other. */
+static uint8_t upgrade_version_of(const struct raft_entry *entry, uint8_t other)
+{
+    struct reg_batch batch;
+    return entry->type == RAFT_COMMAND &&
+                   reg_batch_open(slice_of(entry->buf.base, entry->buf.len), &batch) == 0
+               ? batch.feature_version
+               : other;
+}
+
+/* A leader then sends a state in place of entries that another server would refuse. */
+static void upgrade_trim_older_entries(struct repl *repl)
+{
+    const uint8_t active = reg_feature_version(repl->options.store);
+    const struct raft_entry *entry;
+    for (uint64_t i = repl->io.entries.first; (entry = io_loaded(&repl->io, i)) != NULL; i++) {
+        if (upgrade_version_of(entry, active) < active) {
+            trim_request(repl, i + 1);
+        }
+    }
+}
+
+static void upgrade_require(struct repl *repl)
+{
+    if (repl->peers != NULL) {
+        peers_require_version(repl->peers, MAX(repl->upgrade.recorded, (uint8_t)FEATURE_FLOOR));
+    }
+}
+
 void upgrade_init(struct repl *repl)
 {
     repl->upgrade.recorded = reg_required_version(repl->options.store);
     repl->upgrade.since_ms = core_now_ms(repl);
     repl->upgrade.delay_s = repl->options.auto_finalize_s;
     repl_set_auto_finalize(repl, repl->upgrade.delay_s);
-    if (repl->peers != NULL) {
-        peers_require_version(repl->peers, repl->upgrade.recorded);
-    }
+    upgrade_require(repl);
+    upgrade_trim_older_entries(repl);
 }
 
 void repl_set_auto_finalize(struct repl *repl, uint32_t delay_s)
@@ -40,7 +68,7 @@ void repl_set_auto_finalize(struct repl *repl, uint32_t delay_s)
 /* ---- the version of entries ---- */
 
 /* Returns the version that all members support. A member that has not connected since this server
- * started supports the active version. */
+ * started supports the floor. */
 static uint8_t upgrade_common_version(const struct repl *repl)
 {
     const struct raft_configuration *members = &repl->raft.configuration;
@@ -49,8 +77,7 @@ static uint8_t upgrade_common_version(const struct repl *repl)
         if (members->servers[i].id != repl->options.id) {
             const struct peer *peer = peers_find(repl->peers, members->servers[i].id);
             const bool is_known = peer != NULL && peer->has_hello;
-            common = MIN(common,
-                         is_known ? peer->hello.rules : reg_feature_version(repl->options.store));
+            common = MIN(common, is_known ? peer->hello.rules : (uint8_t)FEATURE_FLOOR);
         }
     }
     return common;
@@ -59,15 +86,13 @@ static uint8_t upgrade_common_version(const struct repl *repl)
 uint8_t upgrade_entry_version(const struct repl *repl)
 {
     const uint8_t active = reg_feature_version(repl->options.store);
-    const uint8_t version =
-        feature_upgrade_is_pending(active) ? active : upgrade_common_version(repl);
-    return MAX(version, repl->upgrade.recorded);
+    return MAX(active != 0 ? active : upgrade_common_version(repl), repl->upgrade.recorded);
 }
 
 int upgrade_record(struct repl *repl, uint8_t version, struct errmsg *e)
 {
     struct upgrade *upgrade = &repl->upgrade;
-    if (version < FEATURE_FILE_VERSIONS || version <= upgrade->recorded) {
+    if (version <= upgrade->recorded) {
         return 0;
     }
     if (core_now_ms(repl) < upgrade->retry_ms) {
@@ -82,23 +107,40 @@ int upgrade_record(struct repl *repl, uint8_t version, struct errmsg *e)
         return err_set(e, rc, "%s", why.text);
     }
     upgrade->recorded = version;
-    if (repl->peers != NULL) {
-        peers_require_version(repl->peers, version);
-    }
+    upgrade_require(repl);
     return 0;
+}
+
+/* Returns true if @message would give this server an entry or a state below the floor. */
+static bool upgrade_is_below_floor(struct repl *repl, const struct raft_message *message)
+{
+    const struct raft_append_entries *append = &message->append_entries;
+    if (message->type == RAFT_IO_INSTALL_SNAPSHOT) {
+        const struct peer_report *sender =
+            admission_report(repl, peers_find(repl->peers, message->server_id));
+        return sender != NULL && sender->required_version < FEATURE_FLOOR;
+    }
+    for (unsigned i = 0; message->type == RAFT_IO_APPEND_ENTRIES && i < append->n_entries; i++) {
+        if (upgrade_version_of(&append->entries[i], FEATURE_FLOOR) < FEATURE_FLOOR &&
+            append->prev_log_index + 1 + i > fsm_committed(&repl->machine.fsm)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool upgrade_admits(struct repl *repl, const struct raft_message *message)
 {
+    if (upgrade_is_below_floor(repl, message)) {
+        vetting_refuse(repl, message->server_id,
+                       "its data is older than Rollcall " FEATURE_FLOOR_RELEASE
+                       "; finalize the upgrade to that release, then upgrade the leader");
+        return false;
+    }
     const struct raft_append_entries *append = &message->append_entries;
     uint8_t version = 0;
     for (unsigned i = 0; message->type == RAFT_IO_APPEND_ENTRIES && i < append->n_entries; i++) {
-        const struct raft_entry *entry = &append->entries[i];
-        struct reg_batch batch;
-        if (entry->type == RAFT_COMMAND &&
-            reg_batch_open(slice_of(entry->buf.base, entry->buf.len), &batch) == 0) {
-            version = MAX(version, batch.feature_version);
-        }
+        version = MAX(version, upgrade_version_of(&append->entries[i], 0));
     }
     if (version > FEATURE_VERSION) {
         vetting_refuse(repl, message->server_id, "a log entry needs a newer release of Rollcall");
@@ -252,8 +294,9 @@ static void upgrade_step_delay(struct repl *repl)
     }
 }
 
-static void upgrade_log(struct upgrade *upgrade, uint8_t active)
+static void upgrade_on_new_version(struct repl *repl, uint8_t active)
 {
+    struct upgrade *upgrade = &repl->upgrade;
     if (feature_upgrade_is_pending(active) && upgrade->recorded < FEATURE_VERSION) {
         log_info(
             "raft",
@@ -263,19 +306,9 @@ static void upgrade_log(struct upgrade *upgrade, uint8_t active)
             active, FEATURE_VERSION);
     } else if (active == FEATURE_VERSION && feature_upgrade_is_pending(upgrade->logged)) {
         log_info("raft", "The upgrade is finalized: active_version=%u", active);
+        trim_request(repl, raft_last_applied(&repl->raft)); /* the next release needs that */
     }
     upgrade->logged = active;
-}
-
-/* An earlier release lowers the version for an older server that it admits. The leader is therefore
- * never refused, or this server could not apply the entries that lower it. */
-static void upgrade_refuse_older_servers(struct repl *repl, uint8_t active)
-{
-    const uint64_t leader_id = core_leader(repl);
-    const struct peer *leader = leader_id == 0 ? NULL : peers_find(repl->peers, leader_id);
-    if (core_leads(repl) || (leader != NULL && leader->hello.rules >= active)) {
-        peers_require_version(repl->peers, MAX(active, repl->upgrade.recorded));
-    }
 }
 
 void upgrade_step(struct repl *repl)
@@ -284,15 +317,12 @@ void upgrade_step(struct repl *repl)
     const uint8_t active = reg_feature_version(repl->options.store);
     (void)upgrade_record(repl, active, NULL); /* after a state transfer; a failure is logged */
     if (active != upgrade->logged) {
-        upgrade_log(upgrade, active);
+        upgrade_on_new_version(repl, active);
     }
     const uint32_t setting_s = atomic_load(&upgrade->setting_s);
     if (setting_s != upgrade->delay_s) { /* otherwise removing "never" could finalize at once */
         upgrade->delay_s = setting_s;
         upgrade->since_ms = core_now_ms(repl);
-    }
-    if (feature_upgrade_is_pending(active) && repl->peers != NULL) {
-        upgrade_refuse_older_servers(repl, active);
     }
     if (feature_upgrade_is_pending(active)) {
         upgrade_step_delay(repl);

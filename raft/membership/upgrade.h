@@ -4,10 +4,13 @@
  * keeps the stored version, so that each server can return to the previous release. An operator or
  * the delay upgrade.auto_finalize then raises it.
  *
- * Invariant: a server records a version of at least FEATURE_FILE_VERSIONS in its data directory
- * before it stores an entry of that version. From then on, earlier releases cannot open the
- * directory, and all entries that the server writes have that version. A server refuses the
- * connections of servers below the recorded or the active version.
+ * Invariant: a server records a version in its data directory before it stores an entry of that
+ * version. From then on, earlier releases cannot open the directory, and all entries that the
+ * server writes have that version. A server refuses the connections of servers below the recorded
+ * version or the floor.
+ *
+ * Invariant: a server accepts no unapplied entry and no state below FEATURE_FLOOR. After a
+ * finalization, it makes a checkpoint and trims the entries of the earlier version from its log.
  *
  * The functions run on the core thread. */
 #ifndef RAFT_MEMBERSHIP_UPGRADE_H_
@@ -32,7 +35,7 @@ struct upgrade {
     uint64_t applied_ms;
 };
 
-/* Loads the recorded version. Call it once, after the peers have started. */
+/* Loads the recorded version. Call it once, after the peers have started and before Raft does. */
 void upgrade_init(struct repl *repl);
 /* Logs the state, finalizes after the delay, and responds to the operator's request. */
 void upgrade_step(struct repl *repl);

@@ -19,6 +19,7 @@
 #include "base/log/log.h"
 #include "raft/net/peers_parts.h"
 #include "raft/net/shared.h"
+#include "registry/feature.h"
 
 static bool is_zero(const uint8_t id[WIRE_CLUSTER_ID])
 {
@@ -63,9 +64,11 @@ int greet_foreign(const struct peers *p, const struct wire_hello *h, struct errm
     }
     if (h->rules < p->required_version) {
         (void)err_set(text, E_DENIED,
-                      "%s runs an earlier release with feature version %u, but the cluster "
-                      "uses version %u; install Rollcall %s on it",
-                      h->name, h->rules, p->required_version, p->self.release);
+                      "%s runs an earlier release with feature version %u, but the cluster needs "
+                      "version %u; install Rollcall %s on it",
+                      h->name, h->rules, p->required_version,
+                      p->required_version > FEATURE_FLOOR ? p->self.release
+                                                          : FEATURE_FLOOR_RELEASE);
         return WIRE_OLD_RELEASE;
     }
     return 0;

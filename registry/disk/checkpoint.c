@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -56,6 +57,7 @@ static int pin_new(struct reg *r, struct tx **out, struct checkpoint *c, struct 
     }
     c->raft_index = s.raft_index;
     c->raft_term = s.raft_term;
+    c->required_version = MAX(c->required_version, feature_version_stored(pin));
     *out = pin;
     return 0;
 }

@@ -87,13 +87,6 @@ int checkpoint_discard(struct reg *r, struct errmsg *e);
  * been a version that did not know all of them, and left them as they were. */
 void derived_renew(struct tables *t);
 
-/* ---- old_files.c ---- */
-
-/* Versions with data format 1 had other files. If there are such in @dir, and they hold more than
- * @c, which may be all zeros, make them the state and @c its checkpoint. Then they are gone. It may
- * be cut off anywhere and begun again. */
-int old_files_adopt(const char *dir, struct checkpoint *c, struct errmsg *e);
-
 /* ---- give_back.c, compact.c ---- */
 
 /* Give the place of free pages back to the disk where at least @run of them lie side by side.
@@ -117,8 +110,8 @@ uint64_t data_next(struct reg *r);
 void data_forget(const char *dir, uint64_t number);
 /* Returns E_BUSY if @dir contains an incoming state, or a data file other than @number. */
 int data_check_no_leftovers(const char *dir, uint64_t number, struct errmsg *e);
-/* Before the state is opened: remove what an earlier run left, take over old
- * files. *@c: what was found; all zeros: there is no state yet. */
+/* Before the state is opened: remove what an earlier run left. *@c: what was found; all zeros:
+ * there is no state yet. */
 int data_prepare(const char *dir, struct checkpoint *c, struct errmsg *e);
 
 #endif

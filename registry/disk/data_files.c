@@ -95,10 +95,8 @@ static bool data_reuse_first_file(const char *dir)
 
 int data_prepare(const char *dir, struct checkpoint *c, struct errmsg *e)
 {
-    int rc = checkpoint_load(dir, c, e);
-    rc = rc == E_NOTFOUND ? 0 : rc;
-    rc = rc == 0 ? old_files_adopt(dir, c, e) : rc;
-    if (rc != 0) {
+    const int rc = checkpoint_load(dir, c, e);
+    if (rc != 0 && rc != E_NOTFOUND) {
         return rc;
     }
     const bool is_reused = c->number == 0 && data_reuse_first_file(dir);

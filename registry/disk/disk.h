@@ -8,6 +8,9 @@
 
 #include "registry/core/store.h"
 
+/* In the data directory: the files from before a conversion (registry/convert/). */
+#define CONVERSION_FOLDER "before-conversion"
+
 /* ---- Checkpoints ---- */
 
 /* Makes the committed state durable, while reads and writes continue. One thread may call it at a

@@ -4,7 +4,8 @@
  *     T_META "erased"     u64 index up to which this data file contains no purged data
  *     file "erased-undo"  u64 index up to which the undo copies contain no purged data
  *
- * A server deletes its undo copies if the list of purges (purge_list.h) lacks one that it needs.
+ * A server deletes its undo copies if the list of purges (purge_list.h) lacks one that it needs. It
+ * always deletes the original of a conversion, which cannot be rewritten.
  *
  * The row "erased" is written only into a rewritten file. It describes that file, and remains true
  * for a copy of it. A state that arrives from a server with an unfinished erasure is therefore
@@ -22,6 +23,7 @@
 #include "base/rand.h"
 #include "registry/core/index.h"
 #include "registry/core/reader_state.h"
+#include "registry/disk/disk.h"
 #include "registry/disk/storage_private.h"
 #include "registry/history/history_writer.h"
 #include "registry/history/purge_list.h"
@@ -161,6 +163,17 @@ static int erase_undo_folder(struct reg *reg,
     return rc == 0 ? file_sync_dir(path, error) : rc;
 }
 
+static int erase_conversion_folder(const struct reg *reg, struct errmsg *error)
+{
+    char path[FILE_PATH_SIZE];
+    const int rc = file_join(path, reg->dir, "../" CONVERSION_FOLDER, error);
+    if (rc != 0 || !file_exists(path)) {
+        return rc;
+    }
+    log_warn("registry", "Deleting the original of a conversion because of a purge: path=%s", path);
+    return file_remove_tree(path, error);
+}
+
 static uint64_t load_undo_marker(const struct reg *reg)
 {
     char bytes[sizeof(uint64_t)];
@@ -201,7 +214,8 @@ static int apply_purges_to_copies(struct reg *reg, struct errmsg *error)
     const uint64_t index = read_erasure_index(purges.tx, newest_purge_key);
     const bool is_complete =
         purge_list_each(purges.tx, load_undo_marker(reg), collect_purge, &purges);
-    const int rc = erase_undo_folder(reg, is_complete ? &purges : NULL, error);
+    int rc = erase_undo_folder(reg, is_complete ? &purges : NULL, error);
+    rc = rc == 0 ? erase_conversion_folder(reg, error) : rc;
     tx_read_free(purges.tx);
     hash_map_fini(&purges.indexes);
     buf_fini(&purges.prefixes);

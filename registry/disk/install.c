@@ -144,10 +144,9 @@ static int install_settle(struct reg *r, struct fresh *f, const struct state *s,
     turn_take(&r->turn);
     const uint8_t received = feature_version_stored(f->pin);
     f->c.required_version = MAX(r->storage->durable.required_version, received);
-    if (f->c.required_version < FEATURE_FILE_VERSIONS) {
-        f->c.required_version = 0;
-    }
-    int rc = checkpoint_store(r->dir, &f->c, e);
+    const int rc = received >= FEATURE_FLOOR
+                       ? checkpoint_store(r->dir, &f->c, e)
+                       : err_set(e, E_OUTDATED, "the state has feature version %u", received);
     if (rc == 0) {
         registered_notify_unknown(r);
         store_reset_recent(r);

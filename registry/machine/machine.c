@@ -100,6 +100,9 @@ void reg_apply(struct reg *r,
     r->raft_term = raft_term;
 
     int rc = reg_batch_open(entry, &batch);
+    if (rc == 0 && batch.feature_version < FEATURE_FLOOR) {
+        rc = E_OUTDATED;
+    }
     if (rc == 0) {
         entry_begin(r, &batch, raft_index);
     }

@@ -15,8 +15,8 @@ int reg_open(struct reg **out, const struct reg_options *o, struct errmsg *e);
 void reg_close(struct reg *r, bool clean);
 
 /* Applies the entry @raft_index, unless the store already contains it. It sets *@n to the number of
- * applied commands, and writes the first @results_max results. A malformed entry or a failed write
- * exits the process. */
+ * applied commands, and writes the first @results_max results. A malformed entry, an entry below
+ * FEATURE_FLOOR or a failed write exits the process. */
 void reg_apply(struct reg *r,
                uint64_t raft_index,
                uint64_t raft_term,

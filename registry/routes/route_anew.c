@@ -110,6 +110,11 @@ static bool anew_get(struct reg *r, struct anew *a)
     return true;
 }
 
+void routes_merge_all_later(struct reg *r)
+{
+    anew_store(r, &(struct anew){.table = 0});
+}
+
 bool reg_routes_are_rebuilding(struct reg_reader *rd)
 {
     struct slice cursor;

@@ -1,5 +1,5 @@
 /* The store's directory: small files that are replaced as a whole, and what the system says when
- * that fails. Header for registry/ and raft/admission/ only. */
+ * that fails. */
 #ifndef REGISTRY_FILES_H_
 #define REGISTRY_FILES_H_
 
@@ -23,6 +23,9 @@ int file_sync(const char *path, struct errmsg *e);
 /* Give the file @from the name @to, too; where the file system has one name for a file only, copy
  * and sync it. There is nothing called @to. */
 int file_link(const char *from, const char *to, struct errmsg *e);
+
+/* Removes @path and everything below it, durably. Succeeds if it does not exist. */
+int file_remove_tree(const char *path, struct errmsg *e);
 
 /* Make @bytes the content of "<dir>/<name>", so that after a crash it is either that or what was
  * there before. After an error it is what was there before; where that is not sure the process

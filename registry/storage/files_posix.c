@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <ftw.h>
 #include <linux/fs.h>
 #include <stdio.h>
 #include <string.h>
@@ -101,6 +102,23 @@ static void file_mark_original(const char *path)
     if (modified_apart_from_birth(path, &times[1])) {
         (void)utimensat(AT_FDCWD, path, times, 0); /* it then passes for a copy */
     }
+}
+
+static int file_remove_entry(const char *path, const struct stat *st, int type, struct FTW *place)
+{
+    (void)st;
+    (void)type;
+    (void)place;
+    return remove(path);
+}
+
+int file_remove_tree(const char *path, struct errmsg *e)
+{
+    enum { DESCRIPTORS_MAX = 16 };
+    if (nftw(path, file_remove_entry, DESCRIPTORS_MAX, FTW_DEPTH | FTW_PHYS) != 0) {
+        return errno == ENOENT && !file_exists(path) ? 0 : file_fail(e, "remove", path);
+    }
+    return durable_sync_parent(path) == 0 ? 0 : file_fail(e, "sync the parent of", path);
 }
 
 int file_store(const char *dir, const char *name, struct slice bytes, struct errmsg *e)

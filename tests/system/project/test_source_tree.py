@@ -10,7 +10,7 @@ from tests.support.harness import ROOT
 
 REGISTRY = (
     "storage core gc query acl routes kv catalog/continuity catalog/write catalog txn prepared "
-    "operator zones selection lookups history snapshot disk machine cache"
+    "operator zones selection lookups history snapshot disk machine convert cache"
 )
 
 # The layers from the bottom up. A folder may include its own layer and the layers before it.

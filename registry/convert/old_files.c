@@ -7,10 +7,10 @@
  *
  * The live file counts if this kernel has not restarted since, or if it was closed clean; else the
  * newest copy does. The one that counts gets a second name, as the data file of a new checkpoint.
- * Then the old names go, before anybody writes to it: what is still there after a crash holds what
- * it held before. */
+ * Then the old names go. */
+#include "registry/convert/old_files.h"
+
 #include <dirent.h>
-#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -157,51 +157,30 @@ static int old_take_over(const char *dir,
         .raft_index = old->s.raft_index, .raft_term = old->s.raft_term, .root = old->root};
     rc = checkpoint_name_file(c, dir, number, e);
     c->tables = 0; /* some may be missing, or not as they would be now */
-    rc = rc == 0 ? checkpoint_store(dir, c, e) : rc;
-    if (rc == 0) {
-        log_info("registry", "Migrated the state from an older data format: raft_index=%" PRIu64,
-                 c->raft_index);
-    }
+    return rc == 0 ? checkpoint_store(dir, c, e) : rc;
+}
+
+int old_files_inspect(const char *dir, uint64_t *raft_index, struct errmsg *e)
+{
+    struct old_state best = {.path = ""};
+    const int rc = old_find_best(dir, &best, e);
+    *raft_index = best.s.raft_index;
     return rc;
 }
 
-static int old_remove(const char *dir, const char *live_dir, struct errmsg *e)
-{
-    static const char *const names[] = {"data.mdb",      "data.mdb-lock", "data.tmp",
-                                        "data.tmp-lock", "boot",          "clean"};
-    char path[FILE_PATH_SIZE];
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        int rc = file_join(path, live_dir, names[i], e);
-        if (rc == 0 && unlink(path) != 0 && errno != ENOENT) {
-            rc = file_fail(e, "remove", path);
-        }
-        if (rc != 0) {
-            return rc;
-        }
-    }
-    if (rmdir(live_dir) != 0 && errno != ENOENT) {
-        return file_fail(e, "remove", live_dir);
-    }
-    uint64_t newest;
-    bool any;
-    int rc = look_at_copies(dir, true, &newest, &any, e);
-    return rc == 0 ? file_sync_dir(dir, e) : rc;
-}
-
-int old_files_adopt(const char *dir, struct checkpoint *c, struct errmsg *e)
+int old_files_adopt(const char *dir, struct errmsg *e)
 {
     char live_dir[FILE_PATH_SIZE];
     struct old_state best = {.path = ""};
+    struct checkpoint c;
     uint64_t newest;
     bool any;
-    int rc = file_join(live_dir, dir, "live", e);
-    rc = rc == 0 ? look_at_copies(dir, false, &newest, &any, e) : rc;
-    if (rc != 0 || (!any && !file_exists(live_dir))) {
-        return rc;
+    int rc = checkpoint_load(dir, &c, e);
+    rc = rc == 0 || rc == E_NOTFOUND ? old_find_best(dir, &best, e) : rc;
+    if (rc == 0 && best.s.raft_index > c.raft_index) {
+        rc = old_take_over(dir, &best, &c, e);
     }
-    rc = old_find_best(dir, &best, e);
-    if (rc == 0 && best.path[0] != '\0' && (c->number == 0 || best.s.raft_index > c->raft_index)) {
-        rc = old_take_over(dir, &best, c, e);
-    }
-    return rc == 0 ? old_remove(dir, live_dir, e) : rc;
+    rc = rc == 0 ? file_join(live_dir, dir, "live", e) : rc;
+    rc = rc == 0 ? file_remove_tree(live_dir, e) : rc;
+    return rc == 0 ? look_at_copies(dir, true, &newest, &any, e) : rc;
 }
