@@ -34,7 +34,6 @@ static const struct call_type {
     [CALL_FORM] = {begin_serve_form, CORE_ASK_MS, 0, 0},
     [CALL_ADMIN] = {admin_serve, CORE_CALL_MS, 0, REFUSE_AFTER_STALL},
     [CALL_FORGET] = {admin_serve_forget, CORE_ASK_MS, RELAYS_MAX, 0},
-    [CALL_TTL] = {renew_serve, REPORT_TIMEOUT_MS, RELAYS_MAX, REFUSE_AFTER_STALL},
     [CALL_KEYS] = {keys_serve, CORE_ASK_MS, RELAYS_MAX, REFUSE_AFTER_STALL},
     [CALL_OWN_KEYS] = {own_keys_serve, CORE_ASK_MS, 0, SECRET},
     [CALL_REPORT] = {renew_serve, REPORT_TIMEOUT_MS, RELAYS_MAX, REFUSE_AFTER_STALL},

@@ -23,7 +23,6 @@ enum call_kind {
     CALL_FORM = 5,        /* cluster id, configuration: bootstrap with it */
     CALL_ADMIN = 6,       /* u8 op, u8 prune, target => error text */
     CALL_FORGET = 7,      /* u64 raft id, u8 prune: this server has left */
-    CALL_TTL = 8,         /* CALL_REPORT without its author, for older servers */
     CALL_KEYS = 9,        /* sealed: u8 op, key => sealed: keys; or an error text */
     CALL_OWN_KEYS = 10,   /* keys => the leader's keys (own_keys.c) */
     CALL_REPORT = 11,     /* struct report of renew.c => i32 code */

@@ -71,8 +71,7 @@ void clock_offset_init(struct repl *repl)
 void clock_offset_step(struct repl *repl)
 {
     struct clock_offset *state = &repl->clock_offset;
-    if (repl->peers == NULL || state->n_pending > 0 || core_now_ms(repl) < state->round_ms ||
-        reg_feature_version(repl->options.store) < FEATURE_CLOCK_CALL) {
+    if (repl->peers == NULL || state->n_pending > 0 || core_now_ms(repl) < state->round_ms) {
         return;
     }
     const uint64_t now_ms = clock_mono_ms();

@@ -103,8 +103,6 @@ struct propose {
     uint64_t gather_ms;       /* nor before this, unless the last call has returned */
     bool leader_is_slow;      /* the last call took too long for commands to wait for one */
     uint64_t scan_ms;         /* when all waiting proposals are next checked for staleness */
-    struct reg_proposal hash; /* of the state: proposed now and then by the leader */
-    bool hash_busy;
     struct reg_proposal sweep; /* so that rows are swept while nobody writes */
     bool sweep_busy;
     struct election_watch elections;
@@ -564,7 +562,7 @@ void begin_form_cluster(struct repl *repl);
  * then. */
 void begin_offer_configuration(struct repl *repl);
 /* Learn the cluster's id from the log's configuration, if there is no note of it: a crash came
- * between the two, or the log is of a version that wrote none. */
+ * between the two. */
 void begin_identify_cluster(struct repl *repl);
 /* A leader's message has come. If this server is in no cluster, it is now in that of @from. */
 void begin_adopt_cluster(struct repl *repl, uint64_t from);

@@ -165,7 +165,7 @@ void link_checks_start(struct repl *repl, struct reg_cluster_req *request)
     verification->request = request;
     for (unsigned i = 0; i < repl->view.n; i++) {
         const struct reg_server *server = &repl->view.servers[i];
-        if (link_checks_needs(server) && server->feature_version >= FEATURE_SERVER_CHECKS) {
+        if (link_checks_needs(server)) {
             const struct outgoing_call call = {.kind = CALL_VERIFY,
                                                .to = server->raft_id,
                                                .done = verification_on_response,

@@ -93,8 +93,7 @@ static void request_report(struct lookup_round *round, const struct raft_server 
     (void)snprintf(server->name, sizeof server->name, "%s",
                    peer != NULL && peer->has_hello ? peer->hello.name : member->address);
     /* A silent server is not called, so that it delays only the requests of the first second. */
-    if (peer != NULL && core_now_ms(repl) < peer->heard_ms + LOOKUPS_TIMEOUT_MS &&
-        reg_feature_version(repl->options.store) >= FEATURE_MERGED_LOOKUPS) {
+    if (peer != NULL && core_now_ms(repl) < peer->heard_ms + LOOKUPS_TIMEOUT_MS) {
         round->n_pending++;
         call_send(repl, call, slice_of(NULL, 0));
     }

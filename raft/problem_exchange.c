@@ -41,8 +41,7 @@ void problem_exchange_step(struct repl *repl)
 {
     struct problem_exchange *exchange = &repl->problem_exchange;
     const uint64_t now_ms = core_now_ms(repl);
-    if (repl->peers == NULL || now_ms < exchange->step_ms ||
-        reg_feature_version(repl->options.store) < FEATURE_PROBLEM_REPORTS) {
+    if (repl->peers == NULL || now_ms < exchange->step_ms) {
         return;
     }
     exchange->step_ms = now_ms + STEP_MS;

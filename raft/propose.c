@@ -216,34 +216,6 @@ struct list *propose_claim(void *arg, uint64_t index, unsigned *n)
     return &flight->batch.proposals;
 }
 
-static void on_hash_proposed(struct reg_reply *reply)
-{
-    struct reg_proposal *proposal = container_of(reply, struct reg_proposal, reply);
-    buf_fini(&proposal->cmd);
-    struct propose *propose = container_of(proposal, struct propose, hash);
-    propose->hash_busy = false;
-}
-
-/* Now and then the leader writes the hash of its state into the log. Servers of releases before
- * FEATURE_ADMISSION compare their states only in this way. */
-static void propose_hash(struct repl *repl)
-{
-    struct propose *propose = &repl->propose;
-    struct buf cmd = BUF_INIT;
-    if (propose->hash_busy || !reg_state_hash_due(repl->options.store, &cmd)) {
-        return;
-    }
-    if (!buf_ok(&cmd)) {
-        buf_fini(&cmd);
-        return;
-    }
-    propose->hash = (struct reg_proposal){
-        .reply = {.to = &propose->remote, .done = on_hash_proposed}, .cmd = cmd};
-    list_init(&propose->hash.reply.link);
-    propose->hash_busy = true;
-    propose_in_term(repl, &propose->hash);
-}
-
 static void on_sweep_proposed(struct reg_reply *reply)
 {
     struct reg_proposal *proposal = container_of(reply, struct reg_proposal, reply);
@@ -285,8 +257,7 @@ static void on_election_reported(struct reg_reply *reply)
     election_watch_done(&propose->elections, proposal->status != 0, clock_mono_ms());
 }
 
-/* Observes the leader, and queues the report of an election when it is due. The report is dropped
- * while a member cannot apply it. */
+/* Observes the leader, and queues the report of an election when it is due. */
 static void propose_election_report(struct repl *repl)
 {
     struct propose *propose = &repl->propose;
@@ -302,8 +273,8 @@ static void propose_election_report(struct repl *repl)
     if (!election_watch_report(&propose->elections, now_ms, &cmd)) {
         return;
     }
-    if (!buf_ok(&cmd) || upgrade_entry_version(repl) < FEATURE_CLUSTER_EVENTS) {
-        election_watch_done(&propose->elections, !buf_ok(&cmd), now_ms);
+    if (!buf_ok(&cmd)) {
+        election_watch_done(&propose->elections, true, now_ms);
         buf_fini(&cmd);
         return;
     }
@@ -330,7 +301,6 @@ static void propose_as_leader(struct repl *repl)
     }
     passing_lead(&propose->passing, repl->raft.current_term, repl->guard.barrier.index,
                  clock_boot_ns());
-    propose_hash(repl);
     propose_sweep(repl);
     if (propose->waiting.count > 0) {
         (void)propose_next_entry(repl); /* what could not go waits */

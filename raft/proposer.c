@@ -86,28 +86,8 @@ void proposer_drop_stale(struct proposer *proposer,
     }
 }
 
-/* One command of an entry: its first bytes, and the others. */
-struct proposer_piece {
-    char head[5];
-    struct slice rest;
-};
-
-static struct proposer_piece proposer_piece(const struct buf *cmd, uint8_t rules)
-{
-    struct proposer_piece piece;
-    if (rules < FEATURE_HISTORY) {
-        piece.rest = reg_command_unsigned(buf_slice(cmd), piece.head);
-    } else if (rules < FEATURE_WRITE_SCOPE) {
-        piece.rest = write_scope_strip(buf_slice(cmd), piece.head);
-    } else {
-        memcpy(piece.head, cmd->p, sizeof piece.head);
-        piece.rest = slice_of(cmd->p + sizeof piece.head, cmd->len - sizeof piece.head);
-    }
-    return piece;
-}
-
 /* How many of the oldest fit into one entry, and its size. */
-static unsigned proposer_measure(struct proposer *proposer, uint8_t rules, size_t *len)
+static unsigned proposer_measure(struct proposer *proposer, size_t *len)
 {
     unsigned n = 0;
     *len = REG_BATCH_HEADER;
@@ -115,8 +95,7 @@ static unsigned proposer_measure(struct proposer *proposer, uint8_t rules, size_
     for (struct list *at = proposer->waiting.next; at != &proposer->waiting && !alone;
          at = at->next) {
         const struct buf *cmd = &proposer_from_link(at)->cmd;
-        const struct proposer_piece piece = proposer_piece(cmd, rules);
-        size_t with = *len + sizeof piece.head + piece.rest.len;
+        size_t with = *len + cmd->len;
         alone = reg_command_is_alone(buf_slice(cmd));
         if (n == REG_BATCH_COMMANDS_MAX || (n > 0 && (alone || with > REG_BATCH_SIZE_MAX))) {
             break;
@@ -135,7 +114,7 @@ int proposer_join(struct proposer *proposer,
 {
     assert(!list_empty(&proposer->waiting));
     size_t len;
-    unsigned n = proposer_measure(proposer, rules, &len);
+    unsigned n = proposer_measure(proposer, &len);
     struct buf out = {.p = malloc(len), .cap = len, .max = len};
     if (out.p == NULL) {
         return E_NOMEM;
@@ -144,9 +123,7 @@ int proposer_join(struct proposer *proposer,
     list_init(&batch->proposals);
     for (unsigned i = 0; i < n; i++) {
         struct reg_proposal *proposal = proposer_take(proposer);
-        const struct proposer_piece piece = proposer_piece(&proposal->cmd, rules);
-        buf_add(&out, piece.head, sizeof piece.head);
-        buf_add_slice(&out, piece.rest);
+        buf_add_slice(&out, buf_slice(&proposal->cmd));
         list_push(&batch->proposals, &proposal->reply.link);
     }
     reg_batch_end(&out, n);

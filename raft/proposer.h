@@ -53,9 +53,8 @@ void proposer_drop_stale(struct proposer *proposer,
                          size_t n,
                          struct list *stale);
 
-/* Join the oldest proposals into an entry stamped @wall_ns, to be applied by @rules
- * (FEATURE_VERSION); commands say who sent them if these allow it. At least one must wait. Returns
- * 0: the batch owns them and the entry. E_NOMEM: nothing changed. */
+/* Join the oldest proposals into an entry stamped @wall_ns, with the feature version @rules. At
+ * least one must wait. Returns 0: the batch owns them and the entry. E_NOMEM: nothing changed. */
 int proposer_join(struct proposer *proposer,
                   int64_t wall_ns,
                   uint8_t rules,

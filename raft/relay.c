@@ -4,8 +4,7 @@
  *     CALL_PEER   the leader reports on a server that the caller no longer hears
  *
  * Servers send their status on every connection four times a second. A connection that has been
- * silent for RELAY_SILENT_MS is therefore treated as cut, even if it still looks open. Both calls
- * need the cluster feature version FEATURE_RELAYED_CALLS. */
+ * silent for RELAY_SILENT_MS is therefore treated as cut, even if it still looks open. */
 #include <string.h>
 
 #include "base/codec.h"
@@ -23,9 +22,8 @@ static bool relay_is_direct(const struct repl *repl, const struct peer *peer)
 static uint64_t relay_leader(const struct repl *repl, uint64_t id)
 {
     const uint64_t leader = core_leader(repl);
-    const bool usable = leader != 0 && leader != id &&
-                        reg_feature_version(repl->options.store) >= FEATURE_RELAYED_CALLS &&
-                        relay_is_direct(repl, peers_find(repl->peers, leader));
+    const bool usable =
+        leader != 0 && leader != id && relay_is_direct(repl, peers_find(repl->peers, leader));
     return usable ? leader : 0;
 }
 

@@ -25,23 +25,20 @@ struct renewal {
 
 struct report {
     struct reg_probe_req *req;
-    bool has_author; /* false for CALL_TTL */
-    bool has_conditions;
 };
 
 FIELDS(report,
        BYTES(req->check_id),
        BYTES(req->status),
        BYTES(req->output),
-       WHEN(m->has_author,
-            BYTES(req->by.accessor),
-            BYTES(req->by.address),
-            BYTES(req->by.server),
-            OPTIONAL(m->has_conditions,
-                     U64(req->create_index),
-                     BOOL(req->same_status),
-                     BOOL(req->has_owner),
-                     BYTES(req->owner))));
+       BYTES(req->by.accessor),
+       BYTES(req->by.address),
+       BYTES(req->by.server),
+       OPTIONAL(m->req->has_owner || m->req->create_index != 0 || m->req->same_status,
+                U64(req->create_index),
+                BOOL(req->same_status),
+                BOOL(req->has_owner),
+                BYTES(req->owner)));
 
 /* ---- Heartbeats for other servers ---- */
 
@@ -108,11 +105,7 @@ static void on_renew_response(const struct outgoing_call *call, int status, stru
     struct renewal *renewal = call->arg;
     struct rd in = rd_of(body);
     const int code = (int32_t)rd_u32(&in);
-    if (status == E_UNSUPPORTED && renewal->kind == CALL_REPORT) {
-        renewal->kind = CALL_TTL;
-        list_push(&repl->renewals, &renewal->link);
-        core_step(repl);
-    } else if (status == 0 && rd_done(&in) && renew_is_final(repl, renewal, code)) {
+    if (status == 0 && rd_done(&in) && renew_is_final(repl, renewal, code)) {
         renew_finish(renewal, code);
     } else if (status == E_CANCELED && atomic_load(&repl->stopping)) {
         renew_finish(renewal, E_CANCELED); /* this server is stopping, not the target */
@@ -135,10 +128,7 @@ static void renew_send(struct repl *repl, struct renewal *renewal)
     const bool is_due = call.to != 0 && core_now_ms(repl) >= renewal->retry_ms;
     struct buf body = BUF_INIT;
     if (is_due && is_report) {
-        const bool has_conditions =
-            (req->has_owner || req->create_index != 0 || req->same_status) &&
-            reg_feature_version(repl->options.store) >= FEATURE_HEARTBEAT_OWNER;
-        report_pack(&body, &(struct report){req, call.kind == CALL_REPORT, has_conditions});
+        report_pack(&body, &(struct report){req});
     }
     if (is_due && buf_ok(&body)) {
         call_send(repl, call, is_report ? buf_slice(&body) : req->session);
@@ -191,7 +181,7 @@ int renew_serve(struct repl *repl, struct incoming_call *call)
         return E_FULL;
     }
     struct reg_probe_req *req = &call->op.renewal;
-    struct report report = {.req = req, .has_author = call->kind == CALL_REPORT};
+    struct report report = {req};
     req->op = is_report ? REG_PROBE_REQ_TTL : REG_PROBE_REQ_RENEW;
     if (!is_report) {
         req->session = call->request;

@@ -39,7 +39,7 @@ enum frame_type {
     FRAME_CHALLENGE, /* keyring_challenge(): behind HELLO, where there is a join secret */
     FRAME_PROOF,     /* keyring_answer(); in the clear the last frame: then TLS begins */
     FRAME_COPY,      /* u64 id, u64 at: of what the DATA of a state stream is, and from where */
-    FRAME_REPORT     /* raft/admission/report.h; only for servers that support FEATURE_ADMISSION */
+    FRAME_REPORT     /* raft/admission/report.h */
 };
 
 /* Begin a frame at the end of @out; returns its place, for frame_end(). */

@@ -1,5 +1,5 @@
-/* A caller announces its server key by a fixed suffix of its nonce. Older servers see only a nonce,
- * and all proofs cover it, so the announcement cannot be removed on the way. */
+/* A caller announces its server key by a fixed suffix of its nonce. All proofs cover the nonce, so
+ * the announcement cannot be removed on the way. */
 #include "transport/trust.h"
 
 #include <string.h>

@@ -10,13 +10,7 @@ static const json_t *upgrade_send(struct cli_request *q, const char *message)
     if (cli_try(q) && cli_json(q) != NULL) {
         return q->json;
     }
-    const char *reason = q->rc == 0 ? "the response is not JSON" : q->error.text;
-    if (q->response.status == 404) {
-        reason =
-            "the agent or its server runs Rollcall 0.1.0, which lacks this command. Select an "
-            "upgraded server with -http-addr";
-    }
-    (void)cli_error("%s: %s", message, reason);
+    (void)cli_error("%s: %s", message, q->rc == 0 ? "the response is not JSON" : q->error.text);
     return NULL;
 }
 

@@ -17,7 +17,7 @@
 enum {
     TERM_ID_UNKNOWN,       /* the entry is no longer in the log */
     TERM_ID_CONFIGURATION, /* the bootstrap or a forced recovery; the term has no leader */
-    TERM_ID_NONE           /* a leader of an earlier release */
+    TERM_ID_NONE           /* a barrier without an ID */
 };
 
 struct entrymap_term {

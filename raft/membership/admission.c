@@ -86,8 +86,7 @@ static void admission_store_base(struct repl *repl)
 {
     struct admission *admission = &repl->admission;
     const struct entrymap_term last = lineage_last_term(&admission->base);
-    if (repl->upgrade.recorded >= FEATURE_ADMISSION &&
-        memcmp(&last, &admission->saved, sizeof last) != 0 &&
+    if (memcmp(&last, &admission->saved, sizeof last) != 0 &&
         lineage_file_store(repl->dir, &admission->base)) {
         admission->saved = last;
     }
@@ -182,45 +181,18 @@ int admission_on_report(void *arg, uint64_t from, struct slice payload)
 
 const struct peer_report *admission_report(const struct repl *repl, const struct peer *peer)
 {
-    if (peer == NULL || peer->hello.rules < FEATURE_ADMISSION) {
+    if (peer == NULL) {
         return NULL;
     }
     const unsigned slot = admission_slot(&repl->admission, peer->raft_id);
     return slot < PEERS_MAX ? repl->admission.peers[slot].report : NULL;
 }
 
-/* A server of an earlier release sends no report. It has diverged if it has applied an index at
- * which this server has committed an entry from a recovery that it has never seen. */
-static bool admission_missed_recovery(const struct peer_report *own,
-                                      const struct wire_status *status)
-{
-    const uint64_t index = MIN(MIN(status->applied_index, status->last_index), own->commit);
-    return lineage_epoch(lineage_term_at(&own->lineage, index)) > lineage_epoch(status->term);
-}
-
 bool admission_excludes(const struct repl *repl, uint64_t id)
 {
-    const struct peer_report *own = &repl->admission.own;
     const struct peer *peer = repl->peers == NULL ? NULL : peers_find(repl->peers, id);
     const struct peer_report *report = admission_report(repl, peer);
-    if (report != NULL) {
-        return !reports_admit(own, report);
-    }
-    return peer != NULL && peer->has_status && admission_missed_recovery(own, &peer->status);
-}
-
-/* A leader of an earlier release sends no report. The guard does not protect all applied entries
- * from it, because libraft forgets the commit index at a restart. */
-static bool admission_would_overwrite(const struct peer_report *own,
-                                      const struct raft_append_entries *append)
-{
-    bool differs = false;
-    for (unsigned i = 0; append->term >= own->term && i < append->n_entries && !differs; i++) {
-        const uint64_t index = append->prev_log_index + 1 + i;
-        differs = index <= own->commit &&
-                  lineage_excludes(&own->lineage, own->commit, index, append->entries[i].term);
-    }
-    return differs;
+    return report != NULL && !reports_admit(&repl->admission.own, report);
 }
 
 bool admission_accepts(struct repl *repl, struct raft_message *message)
@@ -232,18 +204,8 @@ bool admission_accepts(struct repl *repl, struct raft_message *message)
         return false; /* as leader, it would reuse indexes that its store has applied */
     }
     admission_update(repl);
-    if ((is_vote && repl->admission.abstains) || admission_excludes(repl, message->server_id) ||
-        !voting_accepts(repl, message)) {
-        return false;
-    }
-    if (message->type == RAFT_IO_APPEND_ENTRIES &&
-        admission_would_overwrite(&repl->admission.own, &message->append_entries)) {
-        vetting_refuse(repl, message->server_id,
-                       "the leader has a different history; to rejoin, back up and empty this "
-                       "server's data directory");
-        return false;
-    }
-    return true;
+    return !(is_vote && repl->admission.abstains) &&
+           !admission_excludes(repl, message->server_id) && voting_accepts(repl, message);
 }
 
 /* Servers of one term share the longest serving time, so a rolling restart does not reset it. */
@@ -279,9 +241,6 @@ void admission_step(struct repl *repl)
         return;
     }
     const uint64_t now_ms = core_now_ms(repl);
-    if (repl->upgrade.recorded != repl->admission.own.required_version) {
-        admission_store_base(repl);
-    }
     admission_update_role(repl, now_ms);
     admission_publish(repl);
     if (now_ms >= repl->admission.step_ms) {

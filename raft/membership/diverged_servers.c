@@ -112,7 +112,7 @@ void diverged_servers_update(struct repl *repl)
             has_changed = true;
         }
     }
-    if (has_changed && repl->upgrade.recorded >= FEATURE_SERVER_CHECKS) {
+    if (has_changed) {
         diverged_servers_store(list, repl->dir);
     }
 }

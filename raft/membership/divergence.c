@@ -11,7 +11,6 @@
 #include "base/log/metrics.h"
 #include "raft/admission/files.h"
 #include "raft/core.h"
-#include "registry/feature.h"
 
 enum { SILENT_MS = 1000, RESEND_MS = 250 };
 
@@ -34,9 +33,7 @@ void divergence_exit(struct repl *repl, const char *cause, const char *other_ser
               "again. To keep this data instead, stop, back up and empty the other servers, and "
               "run `rollcall operator recover` here: %s",
               details.text);
-    if (repl->upgrade.recorded >= FEATURE_ADMISSION) {
-        diverged_file_store(repl->dir, details.text);
-    }
+    diverged_file_store(repl->dir, details.text);
     _exit(1);
 }
 
@@ -56,9 +53,9 @@ static void divergence_note_conflict(struct repl *repl, const struct peer *peer)
     struct admission *admission = &repl->admission;
     const bool has_leader = peer->has_status && peer->status.leader != 0;
     const struct peer_report *report = admission_report(repl, peer);
-    const bool prevails = admission->own.serving_ms > 0 && !has_leader &&
-                          (report == NULL || (!report->is_sole_voter && report->serving_ms == 0 &&
-                                              report_has_precedence(&admission->own, report, 0)));
+    const bool prevails = admission->own.serving_ms > 0 && !has_leader && !report->is_sole_voter &&
+                          report->serving_ms == 0 &&
+                          report_has_precedence(&admission->own, report, 0);
     admission->has_conflict = true;
     if (admission->own.serving_ms > 0 && has_leader) {
         admission->dispute_id = peer->raft_id;
@@ -113,8 +110,8 @@ static void divergence_check_histories(struct repl *repl)
                             "restored disk",
                             peer->hello.name);
         }
-        if (divergence_is_reachable(repl, peer) && admission_excludes(repl, peer->raft_id) &&
-            (report == NULL || reports_conflict(&admission->own, report))) {
+        if (divergence_is_reachable(repl, peer) && report != NULL &&
+            reports_conflict(&admission->own, report)) {
             divergence_note_conflict(repl, peer);
         }
     }
@@ -144,8 +141,7 @@ static void divergence_add_marks(struct admission *admission, const struct reg_s
     }
 }
 
-/* Returns the state hash of @peer at @index, or 0. A server of an earlier release exits unless it
- * has the hash that the leader wrote to the log. */
+/* Returns the state hash of @peer at @index, or 0. */
 static uint64_t divergence_hash_of(const struct repl *repl,
                                    const struct reg_state_marks *store,
                                    const struct peer *peer,
@@ -153,10 +149,6 @@ static uint64_t divergence_hash_of(const struct repl *repl,
 {
     if (!divergence_is_reachable(repl, peer)) {
         return 0;
-    }
-    if (peer->hello.rules < FEATURE_ADMISSION) {
-        const bool has_applied = peer->status.applied_index > store->mismatch_after;
-        return has_applied && store->mismatch.raft_index == index ? store->mismatch.hash : 0;
     }
     const struct peer_report *report = admission_report(repl, peer);
     for (unsigned i = 0; report != NULL && i < report->n_marks; i++) {
@@ -244,8 +236,7 @@ static uint64_t divergence_common_index(const struct lineage *a, const struct li
 static bool divergence_has_other_history(const struct repl *repl, const struct peer *peer)
 {
     const struct peer_report *report = admission_report(repl, peer);
-    return report != NULL ? reports_conflict(&repl->admission.own, report)
-                          : peer != NULL && admission_excludes(repl, peer->raft_id);
+    return report != NULL && reports_conflict(&repl->admission.own, report);
 }
 
 /* Returns true if the last report of @peer has another hash for an entry. */
@@ -277,9 +268,8 @@ static void divergence_describe(const struct repl *repl, struct reg_view_problem
     if (divergence_has_other_history(repl, peer)) {
         const struct peer_report *own = &repl->admission.own;
         const struct peer_report *report = admission_report(repl, peer);
-        const uint64_t theirs = MAX(report != NULL ? report->commit : 0, peer->status.commit_index);
-        const uint64_t common =
-            report != NULL ? divergence_common_index(&own->lineage, &report->lineage) : 0;
+        const uint64_t theirs = MAX(report->commit, peer->status.commit_index);
+        const uint64_t common = divergence_common_index(&own->lineage, &report->lineage);
         (void)snprintf(problem->detail, sizeof problem->detail,
                        "Its history has diverged, so it may have newer data. It has committed "
                        "%s%" PRIu64 " entries that this server lacks",

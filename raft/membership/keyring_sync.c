@@ -49,7 +49,7 @@ static void keyring_sync_load(struct repl *repl)
 static void keyring_sync_save(struct repl *repl)
 {
     struct keyring_sync *sync = &repl->keyring_sync;
-    if (!sync->is_unsaved || reg_feature_version(repl->options.store) < FEATURE_SERVER_CHECKS) {
+    if (!sync->is_unsaved) {
         return;
     }
     struct errmsg e = {"out of memory"};
@@ -157,12 +157,9 @@ static uint64_t keyring_sync_compare(struct repl *repl)
                 state->summary.generation > sync->own.generation) {
                 keyring_sync_set_generation(sync, state->summary.generation);
             }
-        } else if (peer != NULL && peer->has_hello && peer->hello.rules < FEATURE_SERVER_CHECKS) {
-            n_equal++; /* an earlier release cannot be compared */
         }
     }
-    /* Keys from a rotation under an earlier release must outrank those of an old disk or setting.
-     */
+    /* Keys that all voters have must outrank those of an old disk or setting. */
     if (sync->own.generation == 0 && sync->own.digest != 0 && votes.is_voter && n_identical > 0 &&
         n_identical + 1 == votes.n_voters) {
         keyring_sync_set_generation(sync, 1);
@@ -297,7 +294,6 @@ void keyring_sync_step(struct repl *repl)
         state->differs_ms = !differs ? 0 : state->differs_ms != 0 ? state->differs_ms : now_ms;
         sync->has_difference = sync->has_difference || differs;
         if (peer->state == PEER_ALIVE && (peer->connected || peer->indirect) &&
-            peer->hello.rules >= FEATURE_SERVER_CHECKS &&
             now_ms >= state->called_ms + (is_current && !differs ? CALL_INTERVAL_MS : RECHECK_MS)) {
             keyring_sync_call(repl, i);
         }

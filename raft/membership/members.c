@@ -187,8 +187,7 @@ static void members_fill_peer(const struct repl *repl,
                               const struct peer *peer)
 {
     const uint64_t now = core_now_ms(repl);
-    server->known = peer->has_hello &&
-                    (peer->hello.rules < FEATURE_ADMISSION || admission_report(repl, peer) != NULL);
+    server->known = peer->has_hello && admission_report(repl, peer) != NULL;
     server->alive =
         peer->state == PEER_ALIVE && peer->has_status && !admission_excludes(repl, peer->raft_id);
     server->left = peer->state == PEER_LEFT || peer->state == PEER_LEAVING;
@@ -455,7 +454,7 @@ void repl_set_address_lost(struct repl *repl, uint64_t since_ms)
 static uint32_t members_without_address_ms(struct repl *repl)
 {
     const uint64_t since_ms = atomic_load(&repl->members.address_lost_ms);
-    if (since_ms == 0 || reg_feature_version(repl->options.store) < FEATURE_ADDRESS_LOSS) {
+    if (since_ms == 0) {
         return 0;
     }
     const uint64_t elapsed_ms = clock_mono_ms() - since_ms;

@@ -4,7 +4,6 @@
  * all, the leader's first: when it has a new leader, and once a minute. So servers that began apart
  * come to know the keys of both, and the one that leads decides which of them is used. Keys go the
  * way that log entries go: in the clear where servers have neither certificates nor a join secret.
- * A leader of an older version answers E_UNSUPPORTED: then each makes its own for the time being.
  */
 #include "raft/core.h"
 

@@ -144,7 +144,7 @@ void saved_addresses_step(struct repl *repl)
             saved->is_dirty = true;
         }
     }
-    if (!saved->is_dirty || reg_feature_version(repl->options.store) < FEATURE_ADDRESS_LOSS) {
+    if (!saved->is_dirty) {
         return;
     }
     struct errmsg e;

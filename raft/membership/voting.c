@@ -16,9 +16,7 @@ enum { LOG_INTERVAL_MS = 60000 };
 static bool voting_is_unheard(const struct repl *repl, uint64_t id)
 {
     const struct peer *peer = peers_find(repl->peers, id);
-    const bool is_exempt =
-        peer != NULL && ((peer->refuses && !repl->admission.is_copy) ||
-                         (peer->has_hello && peer->hello.rules < FEATURE_ADMISSION));
+    const bool is_exempt = peer != NULL && peer->refuses && !repl->admission.is_copy;
     return id != repl->options.id && !is_exempt && admission_report(repl, peer) == NULL;
 }
 

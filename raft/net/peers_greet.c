@@ -345,10 +345,6 @@ static int accept_hello(struct conn *c, const struct wire_hello *h, bool has_key
         return 0;
     }
     int why = greet_foreign(p, h, &text);
-    if (why == WIRE_OLD_RELEASE && is_zero(h->cluster) && h->expect > 1) {
-        /* Earlier releases ignore a refusal when they bootstrap, but not a known cluster ID. */
-        (void)greet_send(c, FRAME_WELCOME);
-    }
     if (why != 0) {
         refuse_logged(c, h, (enum wire_refusal)why, text.text);
         return 0;

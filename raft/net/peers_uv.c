@@ -98,8 +98,7 @@ bool peers_may_log_divergence(struct peers *p, const struct peer *peer)
 bool peers_send_report(struct conn *c)
 {
     const struct peers *p = c->p;
-    if (c->has_reported || !c->outgoing || p->on.put_report == NULL ||
-        c->row->pub.hello.rules < FEATURE_ADMISSION) {
+    if (c->has_reported || !c->outgoing || p->on.put_report == NULL) {
         return true;
     }
     size_t at;

@@ -16,8 +16,7 @@
  *
  * When the connection breaks, the sender keeps the copy for STREAM_RETURN_S seconds, with the last
  * STREAM_KEEP bytes that it sent, and the asker comes back for the rest: HELLO names the copy, and
- * how much there is of it. COPY says from where DATA goes on; another copy begins at 0. Older
- * askers do not say that they can do this, and get no COPY; older senders begin anew. */
+ * how much there is of it. COPY says from where DATA goes on; another copy begins at 0. */
 #ifndef RAFT_NET_STATE_STREAM_H_
 #define RAFT_NET_STATE_STREAM_H_
 

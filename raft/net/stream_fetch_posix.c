@@ -299,7 +299,7 @@ static int receive(struct stream_fetch *f,
         rc = go_on(f, file, payload);
         type = FRAME_DATA;
     } else if (rc == 0 && type == FRAME_DATA) {
-        rc = keep(f, file, payload);
+        rc = E_PROTO;
     }
     while (rc == 0 && type == FRAME_DATA) { /* STREAM_SIZE_MAX ends it */
         progress_log(&progress, "raft", "Receiving the state from another server", file->size, 0);
@@ -432,7 +432,6 @@ int stream_fetch_start(struct stream_fetch *f,
     f->store = store;
     f->hello = *hello;
     f->hello.purpose = WIRE_STREAM;
-    f->hello.resumes = true;
     f->trust = *trust;
     f->done = done;
     f->arg = arg;

@@ -160,7 +160,7 @@ static int send_rest(struct stream_sender *me, struct outgoing *o)
     uint64_t began_ns = clock_mono_ns();
     const uint64_t from = o->at;
     stream_io_init(&io, me->to.fd, me->to.tls, &me->all->stopping);
-    int rc = me->to.hello.resumes ? put_copy(&io, &out, me->copy_id, o->at) : 0;
+    int rc = put_copy(&io, &out, me->copy_id, o->at);
     int n = 1;
     while (rc == 0 && (n = outgoing_load(o, &out, &crc)) > 0) {
         rc = stream_put(&io, buf_slice(&out));
@@ -216,7 +216,7 @@ static bool await_return(struct stream_sender *me, struct outgoing *o)
 static int send_copy(struct stream_sender *me, struct outgoing *o)
 {
     int rc = send_rest(me, o);
-    while ((rc == E_CONN || rc == E_TIMEOUT) && me->to.hello.resumes) {
+    while (rc == E_CONN || rc == E_TIMEOUT) {
         asker_leave(me, &me->to);
         log_info("raft", "Connection lost while sending the state: server=%s sent_mb=%" PRIu64,
                  me->to.hello.name, o->at >> 20);

@@ -70,14 +70,12 @@ struct wire_hello {
     bool sole;                    /* it takes nobody in, and goes nowhere */
     uint64_t stream_index;        /* WIRE_STREAM: at least up to this Raft index */
     uint8_t nonce[KEYRING_NONCE]; /* HELLO: for the join secret; zeros: it knows none */
-    char shared[WIRE_SHARED]; /* settings that all need alike: shared.h; "" with a nonce, and from
-                               * older versions */
-    /* WIRE_STREAM: it can go on where a stream broke off: with the copy of this id (0: it has
-     * none), of which it has so many bytes. */
-    bool resumes;
+    char shared[WIRE_SHARED];     /* settings that all need alike: shared.h; "" with a nonce */
+    /* WIRE_STREAM: it goes on where a stream broke off: with the copy of this id (0: it has none),
+     * of which it has so many bytes. */
     uint64_t copy_id;
     uint64_t copy_at;
-    char release[WIRE_VERSION]; /* ROLLCALL_VERSION; "" from 0.1.0, which ignores it */
+    char release[WIRE_VERSION]; /* ROLLCALL_VERSION */
 };
 
 /* Another server that the sender knows. */
@@ -98,13 +96,13 @@ struct wire_status {
     bool stopping;    /* it is about to stop, and expected back */
     bool departs;     /* ... but has left if it stays away for long */
     bool idle;        /* no client is sent to it yet: ready.h */
-    bool tls_expired; /* its certificate chain has expired; older servers ignore this */
-    bool disk_low;    /* its disk is nearly full; older servers neither send nor read this */
+    bool tls_expired; /* its certificate chain has expired */
+    bool disk_low;    /* its disk is nearly full */
     uint64_t forming; /* see forming.h; 0: nothing to propose */
-    bool unavailable; /* see struct reg_server; older servers neither send nor read this */
-    struct reg_erasure_status erasure; /* older servers neither send nor read this */
-    uint32_t finalize_wait_s;          /* see struct reg_server; likewise */
-    uint32_t without_address_ms; /* for how long its host has lacked its address, or 0; likewise */
+    bool unavailable; /* see struct reg_server */
+    struct reg_erasure_status erasure;
+    uint32_t finalize_wait_s;    /* see struct reg_server */
+    uint32_t without_address_ms; /* for how long its host has lacked its address, or 0 */
     unsigned n_known;
     struct wire_known known[WIRE_KNOWN_MAX];
 };
