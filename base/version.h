@@ -6,7 +6,6 @@
 
 #define ROLLCALL_VERSION "0.5.0"
 /* The releases that do not announce their version all have this one. */
-#define ROLLCALL_FIRST_VERSION "0.1.0"
 /* The API that clients meet, and are told of unless `consul_version` names another. */
 #define CONSUL_VERSION "2.1.0"
 

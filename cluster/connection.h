@@ -52,6 +52,10 @@ struct cluster_conn_error {
 };
 
 /* Each event may close the connection. */
+#define OLD_SERVER_HINT                                                                     \
+    "the server's cluster is older than Rollcall " FEATURE_FLOOR_RELEASE "; install that " \
+    "release on its servers, and finalize the upgrade"
+
 struct cluster_conn_events {
     /* Both sides are authenticated, and frames of up to AGENT_HELLO_MAX bytes may be sent. */
     void (*open)(void *owner);
@@ -60,9 +64,8 @@ struct cluster_conn_events {
     /* All queued frames were passed to the kernel. It may be NULL. */
     void (*drained)(void *owner);
     /* A large frame is advancing in either direction, so the peer is alive although its responses
-     * are late. It may be NULL. It must not close the connection. Returns true if the cluster has
-     * FEATURE_FRAME_PROGRESS. */
-    bool (*progress)(void *owner);
+     * are late. It may be NULL. It must not close the connection. */
+    void (*progress)(void *owner);
     /* The connection failed, also before `open`. The owner must still close it. */
     void (*failed)(void *owner, const struct cluster_conn_error *error);
 };
@@ -126,9 +129,6 @@ const char *cluster_conn_certified_node(const struct cluster_conn *conn);
 int cluster_conn_verify_datacenter(const struct cluster_conn *conn,
                                    const char *datacenter,
                                    struct errmsg *e);
-/* Returns the Unix time in seconds at which the certificate of the handshake expires. Returns
- * INT64_MAX if the peer had none, or an automatic one. */
-int64_t cluster_conn_certificate_end_s(const struct cluster_conn *conn);
 /* Returns the peer's IP address as text. */
 const char *cluster_conn_peer(const struct cluster_conn *conn);
 

@@ -97,14 +97,11 @@ static int dial_on_reply(struct cluster_conn *conn, struct slice bytes, struct e
 {
     struct handshake_reply reply;
     const int rc = handshake_reply_decode(bytes, &reply);
-    const bool is_unsupported =
-        rc == E_UNSUPPORTED || (rc == 0 && reply.kind == HANDSHAKE_UNSUPPORTED);
-    if (is_unsupported && cluster_purpose_is_wan(conn->purpose)) {
-        return err_set(e, E_UNSUPPORTED, "the server accepts no WAN connections; " NO_WAN_HINT);
-    }
     if (rc == E_UNSUPPORTED) {
-        return err_set(e, rc,
-                       "the server's version does not accept client agents; upgrade the servers");
+        return err_set(e, rc, OLD_SERVER_HINT);
+    }
+    if (rc == 0 && reply.kind == HANDSHAKE_UNSUPPORTED && cluster_purpose_is_wan(conn->purpose)) {
+        return err_set(e, E_UNSUPPORTED, "the server accepts no WAN connections; " NO_WAN_HINT);
     }
     if (rc != 0) {
         return err_set(e, rc,

@@ -137,8 +137,11 @@ static void cluster_conn_on_partial(struct link *link)
 {
     struct cluster_conn *conn = container_of(link, struct cluster_conn, link);
     const uint64_t now_ms = uv_now(conn->timer.loop);
-    if (cluster_conn_reports_progress(conn) && conn->events->progress(conn->owner) &&
-        now_ms >= conn->next_receiving_ms) {
+    if (!cluster_conn_reports_progress(conn)) {
+        return;
+    }
+    conn->events->progress(conn->owner);
+    if (now_ms >= conn->next_receiving_ms) {
         struct buf empty = BUF_INIT;
         conn->next_receiving_ms = now_ms + RECEIVING_INTERVAL_MS;
         (void)cluster_conn_send_buf(conn, HANDSHAKE_RECEIVING, &empty); /* it is repeated */
@@ -165,7 +168,7 @@ static void cluster_conn_on_frame(struct link *link, uint8_t type, struct slice 
     if (conn->state == CLUSTER_CONN_OPEN && type >= AGENT_HELLO) {
         conn->events->frame(conn->owner, type, payload);
     } else if (type == HANDSHAKE_RECEIVING && cluster_conn_reports_progress(conn)) {
-        (void)conn->events->progress(conn->owner); /* this frame gets no response */
+        conn->events->progress(conn->owner); /* this frame gets no response */
     } else if (conn->state <= CLUSTER_CONN_OPEN) {
         struct errmsg why = {""};
         if (conn->state < CLUSTER_CONN_OPEN) {
@@ -360,13 +363,6 @@ int cluster_conn_verify_datacenter(const struct cluster_conn *conn,
                        datacenter, name);
     }
     return 0;
-}
-
-int64_t cluster_conn_certificate_end_s(const struct cluster_conn *conn)
-{
-    const bool has_own = (conn->flags & HANDSHAKE_TLS) != 0 && conn->certified_node[0] == '\0';
-    const int64_t left_s = has_own ? tls_peer_expiry(conn->link.stream.tls).left_s : INT64_MAX;
-    return left_s == INT64_MAX ? left_s : clock_wall_ns() / 1000000000 + left_s;
 }
 
 const char *cluster_conn_peer(const struct cluster_conn *conn)

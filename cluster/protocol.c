@@ -1,7 +1,6 @@
 /* Each message is a list of its fields in their order on the wire (base/codec.h). */
 #include "cluster/protocol.h"
 
-#include "base/version.h"
 #include "registry/cache/update.h"
 #include "registry/codec.h"
 #include "registry/command.h"
@@ -39,7 +38,7 @@ CODEC(agent_hello,
       BYTES(tokens.dns),
       DEFAULT(flags, 0),
       OPTIONAL(true, U8(flags)),
-      DEFAULT(release, SLICE_LIT(ROLLCALL_FIRST_VERSION)),
+      DEFAULT(release, SLICE_LIT("")),
       OPTIONAL(true, BYTES(release)),
       DEFAULT(secret, SLICE_LIT("")),
       OPTIONAL(true, BYTES(secret)));
@@ -58,10 +57,9 @@ CODEC(agent_status,
       ENUM8(n_servers),
       EACH(agent_server, servers, n_servers),
       DEFAULT(feature_version, 0),
-      OPTIONAL(m->feature_version >= FEATURE_AGENT_VERSION, U8(feature_version)),
+      OPTIONAL(true, U8(feature_version)),
       DEFAULT(failure_timeout_ms, 0),
-      WHEN(m->feature_version >= FEATURE_FAILURE_TIMEOUT,
-           OPTIONAL(m->failure_timeout_ms != 0, U32(failure_timeout_ms))));
+      OPTIONAL(m->failure_timeout_ms != 0, U32(failure_timeout_ms)));
 NESTABLE(agent_status);
 
 static void agent_subnets_pack(struct buf *out, const struct slice *subnets)

@@ -41,8 +41,7 @@ enum agent_frame {
     AGENT_CALL,
     AGENT_RESPONSE,
     AGENT_FORGET, /* only between servers (federation/wan_protocol.h) */
-    /* All problems of an agent (base/log/problems.h), after each change. It requires
-     * FEATURE_PROBLEM_REPORTS. */
+    /* All problems of an agent (base/log/problems.h), after each change. */
     AGENT_PROBLEMS
 };
 
@@ -70,7 +69,7 @@ struct agent_hello {
     struct reg_node node;
     struct agent_tokens tokens;
     uint8_t flags;        /* enum agent_hello_flag */
-    struct slice release; /* ROLLCALL_VERSION; 0.1.0 omits and ignores these two fields */
+    struct slice release; /* ROLLCALL_VERSION */
     struct slice secret;  /* proves that the agent has the node's data directory; may be empty */
 };
 void agent_hello_encode(struct buf *out, const struct agent_hello *message);
@@ -78,7 +77,7 @@ int agent_hello_decode(struct slice in, struct agent_hello *message);
 
 enum { AGENT_TUNNEL_SHARED = 1 }; /* the server accepts HTTP/2 on the tunnel */
 
-/* The HELLO of a tunnel. The server's WELCOME is empty or has one byte of flags. */
+/* The HELLO of a tunnel. The server's WELCOME has one byte of flags. */
 struct agent_tunnel_hello {
     uint8_t ticket[AGENT_TICKET]; /* of the agent's control connection to the same server */
 };
@@ -101,8 +100,8 @@ struct agent_status {
     uint32_t agents;        /* client agents in the datacenter, or 0 if that is unknown */
     unsigned n_servers;     /* 0: the list has not changed */
     struct agent_server servers[REG_SERVERS_MAX];
-    uint8_t feature_version;     /* of the cluster; it arrives as 0 below FEATURE_AGENT_VERSION */
-    uint32_t failure_timeout_ms; /* agent_failure_timeout; 0 below FEATURE_FAILURE_TIMEOUT */
+    uint8_t feature_version;     /* of the cluster */
+    uint32_t failure_timeout_ms; /* agent_failure_timeout */
 };
 void agent_status_encode(struct buf *out, const struct agent_status *message);
 int agent_status_decode(struct slice in, struct agent_status *message);
@@ -112,7 +111,7 @@ struct agent_welcome {
     uint8_t ticket[AGENT_TICKET]; /* random; opens tunnels while this connection lasts */
     struct slice server;          /* the node name of the sender */
     struct agent_status status;   /* includes the servers */
-    struct slice zone_subnets;    /* registry/cache/zone_subnets.h; earlier releases omit it */
+    struct slice zone_subnets;    /* registry/cache/zone_subnets.h; may be empty */
 };
 void agent_welcome_encode(struct buf *out, const struct agent_welcome *message);
 int agent_welcome_decode(struct slice in, struct agent_welcome *message);
@@ -151,7 +150,7 @@ enum agent_call_kind {
     AGENT_CALL_KEYRING,
     /* Body: up to AGENT_COMMANDS_MAX pairs of a token and a service name, as buf_put_bytes(). An
      * empty name means a check of the node. The response has a result for each pair, which says
-     * whether the token may register it. It requires FEATURE_PROBLEM_REPORTS. */
+     * whether the token may register it. */
     AGENT_CALL_CHECK_TOKENS,
     /* Body: u64 store_index of the last update of the agent's node that needs a receipt. Response:
      * u8, which is 1 if an outage has delayed such an update since the previous receipt. */
@@ -197,8 +196,7 @@ int agent_command_decode(struct rd *in, struct agent_command *message);
 
 struct reg_deregister;
 /* Encodes a command for @node that changes nothing, but uses up one index. The command removes
- * the check `serfHealth` only if that is a drain, which it never is. It requires
- * FEATURE_RESERVED_INDEXES. */
+ * the check `serfHealth` only if that is a drain, which it never is. */
 void agent_reservation_encode(struct buf *out, struct slice node);
 bool agent_is_reservation(const struct reg_deregister *command);
 

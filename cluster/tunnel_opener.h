@@ -51,6 +51,6 @@ void tunnel_opener_stop(struct tunnel_opener *opener);
 void tunnel_opener_fini(struct tunnel_opener *opener);
 
 /* Returns the payload of the WELCOME with which a server accepts a tunnel. */
-struct slice tunnel_welcome(uint8_t feature_version);
+struct slice tunnel_welcome(void);
 
 #endif

@@ -63,10 +63,10 @@ static void tunnel_try_detach(void *owner)
     }
 }
 
-struct slice tunnel_welcome(uint8_t feature_version)
+struct slice tunnel_welcome(void)
 {
     static const char flags = AGENT_TUNNEL_SHARED;
-    return slice_of(&flags, feature_version >= FEATURE_SHARED_TUNNELS ? sizeof flags : 0);
+    return slice_of(&flags, sizeof flags);
 }
 
 static void tunnel_on_frame(void *owner, uint8_t type, struct slice payload)

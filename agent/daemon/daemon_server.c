@@ -303,8 +303,6 @@ int daemon_create_listener(struct daemon *d, struct errmsg *e)
         .insecure = agent_trust_insecure(d->trust),
         .reconnect_timeout_ms = (uint64_t)(d->config->reconnect_ns / 1000000),
         .files_max = files_for_many(),
-        .certificate_warning_s =
-            d->config->certificates.enabled ? d->config->certificates.critical_days * 86400 : 0,
         .disable_coordinates = d->config->disable_coordinates,
         .zone_subnets = buf_slice(&d->encoded_zones),
         .federation = daemon_federation_settings(d),

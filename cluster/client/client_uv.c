@@ -548,13 +548,12 @@ static int client_open_dialer(struct cluster_client *client, struct errmsg *e)
     client->servers.node_id = options->node_id;
     client->file = (struct server_file){.data_dir = options->data_dir, .join_hash = HASH64_INIT};
     for (size_t i = 0; i < options->n_join; i++) {
-        /* The previous release skips discovery entries. After a rollback it must accept the saved
-         * servers, because it may have no other address. */
+        /* The result of a discovery entry changes by itself, so the saved servers stay valid. */
         if (discovery_kind_of(options->join[i]) == DISCOVERY_NONE) {
             client->file.join_hash += hash64(HASH64_INIT, slice_str(options->join[i]));
         }
     }
-    /* The file of an older release has no cluster ID. */
+    /* The file can be missing. */
     const struct reg_cache_position cached = reg_cache_position(options->store);
     memcpy(client->servers.cluster, cached.cluster, AGENT_CLUSTER_ID);
     server_file_load(&client->file, &client->servers);

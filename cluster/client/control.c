@@ -35,9 +35,6 @@ static void control_send_heartbeat(struct control *control, bool is_periodic)
 {
     struct buf report = BUF_INIT;
     agent_lookups_take(control->parts.store, is_periodic, clock_wall_ns() / 1000000000, &report);
-    if (control->feature_version < FEATURE_AGENT_LOOKUPS) {
-        buf_reset(&report);
-    }
     (void)control_send_frame(control, AGENT_HEARTBEAT, buf_slice(&report)); /* see send_error */
     buf_fini(&report);
 }
@@ -45,8 +42,7 @@ static void control_send_heartbeat(struct control *control, bool is_periodic)
 static void control_send_problems(struct control *control, uint64_t now_ms)
 {
     const uint64_t version = problems_version();
-    if (control->feature_version < FEATURE_PROBLEM_REPORTS ||
-        version == control->problems_version || now_ms < control->next_problems_ms) {
+    if (version == control->problems_version || now_ms < control->next_problems_ms) {
         return;
     }
     struct buf problems = BUF_INIT;
@@ -218,11 +214,10 @@ static void control_on_frame(void *owner, uint8_t type, struct slice payload)
     }
 }
 
-static bool control_on_progress(void *owner)
+static void control_on_progress(void *owner)
 {
     struct control *control = owner;
     control->times.heard_ms = clock_mono_ms();
-    return control->feature_version >= FEATURE_FRAME_PROGRESS;
 }
 
 static void control_on_failed(void *owner, const struct cluster_conn_error *error)
@@ -242,9 +237,8 @@ static void control_set_cluster(struct control *control, const struct agent_welc
     }
     memcpy(servers->cluster, welcome->cluster, AGENT_CLUSTER_ID);
     const bool was_pinned = servers->is_pinned;
-    servers->is_pinned = welcome->status.feature_version >= FEATURE_AGENT_VERSION;
-    if (server_list_update(servers, &welcome->status) || changed ||
-        servers->is_pinned != was_pinned) {
+    servers->is_pinned = true;
+    if (server_list_update(servers, &welcome->status) || changed || !was_pinned) {
         server_file_save(control->parts.file, servers);
     }
 }

@@ -297,7 +297,7 @@ static void exchange_encode_service(struct local_node *node,
  * since the last update from the servers. */
 static bool exchange_ends_drain(const struct local_node *node, const struct local_entry *entry)
 {
-    if (entry->remote.len == 0 || reg_feature_version(node->options.store) < FEATURE_DRAIN_YIELDS) {
+    if (entry->remote.len == 0) {
         return false;
     }
     const struct reg_check remote = local_check_of(entry->remote);
@@ -311,7 +311,6 @@ static bool exchange_saves_maintenance(const struct local_node *node,
                                        const struct local_entry *entry)
 {
     return entry->removed_offline && entry->remote.len > 0 &&
-           reg_feature_version(node->options.store) >= FEATURE_DRAIN_YIELDS &&
            reg_map_value(local_service_of(entry->remote).meta, OWNER_STAMP_KEY).len > 0;
 }
 
@@ -371,8 +370,7 @@ static void exchange_add_command(struct local_node *node,
 
 void local_exchange_reserve_index(struct local_node *node)
 {
-    if (reg_feature_version(node->options.store) >= FEATURE_RESERVED_INDEXES &&
-        node->n_unreserved_indexes < AGENT_COMMANDS_MAX) {
+    if (node->n_unreserved_indexes < AGENT_COMMANDS_MAX) {
         node->n_unreserved_indexes++;
         node->options.wake(node->options.arg);
     }

@@ -62,10 +62,9 @@ static void journal_encode(struct local_node *node, struct local_write *out)
     struct local_state_header header = {.boot_id = node->options.boot_id,
                                         .node_id = node->options.node_id,
                                         .node = node->options.node,
-                                        .feature_version = journal->file_version,
+                                        .feature_version = journal->feature_version,
                                         .clean = node->stopping,
                                         .wall_offset_ms = node->wall_offset_ms};
-    journal->started_version = journal->file_version;
     if (!journal->needs_snapshot || journal->uses_reserve) {
         local_state_encode_changes(&out->bytes, &header, &journal->unsaved);
         journal->appended_size += out->bytes.len;
@@ -75,7 +74,6 @@ static void journal_encode(struct local_node *node, struct local_write *out)
         }
         buf_reset(&out->bytes);
     }
-    header.feature_version = journal->started_version = journal->feature_version;
     local_state_encode_snapshot(&out->bytes, &header, &node->table);
     out->replace = true;
     journal->snapshot_size = out->bytes.len;
@@ -135,7 +133,6 @@ static void journal_on_success(struct local_node *node)
         local_table_release(&node->table, entry);
     }
     journal->can_append = true;
-    journal->file_version = journal->started_version;
     if (journal->failing && !journal->uses_reserve) {
         log_info(LOCAL_LOG, "The local state can be saved again");
         journal->failing = false;
@@ -227,8 +224,7 @@ uint64_t local_journal_deadline(const struct local_node *node)
 /* Rewrites the file when the cluster has finalized an upgrade. An empty cache has no version. */
 static void journal_follow_version(struct local_journal *journal, uint8_t version)
 {
-    if (version != 0 &&
-        feature_file_version(version) != feature_file_version(journal->feature_version)) {
+    if (version != 0 && version != journal->feature_version) {
         journal->feature_version = version;
         journal->needs_snapshot = true;
         journal->needs_sync = true;

@@ -94,7 +94,6 @@ static int node_load(struct local_node *node, struct slice file, struct errmsg *
         return err_set(e, rc, "%s", err_text(rc));
     }
     node->journal.feature_version = header.feature_version;
-    node->journal.file_version = header.feature_version;
     node->journal.can_append = ignored == 0;
     node->has_late = node->view.expects_unsaved = !header.clean;
     if (ignored > 0) {

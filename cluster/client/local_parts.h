@@ -50,8 +50,6 @@ struct local_journal {
     bool can_append;  /* the file ends with a complete frame, and lacks only the unsaved entries */
     bool logged_loss; /* the log says that urgent changes are not saved */
     uint8_t feature_version; /* see local_state_header */
-    uint8_t file_version;    /* the feature version of the current file */
-    uint8_t started_version; /* of the file that the last write creates or extends */
     size_t snapshot_size;
     size_t appended_size;
 };

@@ -44,7 +44,6 @@ bool local_records_is_foreign(struct local_node *node, struct local_key key)
 void local_records_set_rejected(struct local_node *node, struct local_entry *entry, bool rejected)
 {
     const struct slice accepted = local_slice(entry->remote);
-    rejected = rejected && reg_feature_version(node->options.store) >= FEATURE_AGENT_VERSION;
     if (rejected || entry->rejected) {
         reg_cache_set_rejected(node->options.store, entry->key.kind == LOCAL_SERVICE, entry->key.id,
                                rejected ? &accepted : NULL);

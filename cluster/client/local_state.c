@@ -76,12 +76,8 @@ static void state_put_row(struct buf *out,
                           const struct local_state_header *header,
                           const struct local_entry *entry)
 {
-    const bool has_deadline =
-        entry->ttl_deadline_ms != 0 && entry->record.len > 0 &&
-        header->feature_version >=
-            (entry->service == NULL ? FEATURE_TTL_DEADLINES : FEATURE_SAVED_TTLS);
-    const bool is_interrupted =
-        has_deadline && entry->is_ttl_interrupted && header->feature_version >= FEATURE_SAVED_TTLS;
+    const bool has_deadline = entry->ttl_deadline_ms != 0 && entry->record.len > 0;
+    const bool is_interrupted = has_deadline && entry->is_ttl_interrupted;
     if (entry->retained.len > 0) {
         state_put_retained(out, entry);
     }

@@ -7,8 +7,7 @@
  *              | u64 end of the TTL, in Unix milliseconds (only with its flag)
  *
  * A row replaces earlier rows of its entry. A retained record is in the token field of an extra row
- * without a record, which precedes the entry's row. Versions without undo therefore discard it.
- * The functions are pure. */
+ * without a record, which precedes the entry's row. The functions are pure. */
 #ifndef CLUSTER_CLIENT_LOCAL_STATE_H_
 #define CLUSTER_CLIENT_LOCAL_STATE_H_
 

@@ -119,8 +119,7 @@ uint64_t local_tokens_step(struct local_node *node)
     struct local_tokens *tokens = &node->tokens;
     struct server_link *link = node->options.link;
     if (node->options.acl == NULL || tokens->in_call || !node->ready ||
-        !local_catalog_is_usable(node) ||
-        reg_feature_version(node->options.store) < FEATURE_PROBLEM_REPORTS) {
+        !local_catalog_is_usable(node)) {
         return UINT64_MAX;
     }
     tokens_schedule_repeat(node);

@@ -27,11 +27,6 @@ static void undo_update_clock(struct local_node *node)
 
 void local_undo_retain(struct local_node *node, struct local_entry *entry)
 {
-    const uint8_t version =
-        reg_feature_version(node->options.store); /* 0 while the cache is empty */
-    if (version != 0 && version < FEATURE_AGENT_REMOVALS) {
-        return;
-    }
     struct buf record = BUF_INIT;
     struct buf retained = BUF_INIT;
     if (entry->key.kind == LOCAL_CHECK) {

@@ -55,13 +55,8 @@ static const char *adoption_ancestry_conflict(struct reg_reader *reader,
 }
 
 /* Returns why local tokens would stop working, or NULL. */
-static const char *adoption_salt_conflict(const struct acl_salts *salts,
-                                          uint8_t version,
-                                          struct slice salt)
+static const char *adoption_salt_conflict(const struct acl_salts *salts, struct slice salt)
 {
-    if (version < FEATURE_EARLIER_SALTS) {
-        return "in this datacenter, " FEATURE_HINT;
-    }
     for (unsigned i = 0; i < salts->count; i++) {
         if (slice_eq(acl_salts_get(salts, i), salt)) {
             return NULL;
@@ -90,7 +85,6 @@ static void adoption_add_salt(struct acl_diff_plan *plan, const char *primary, b
 
 int acl_adoption_plan(struct reg_reader *reader,
                       const struct federation_settings *settings,
-                      uint8_t version,
                       struct acl_diff_plan *plan,
                       struct errmsg *e)
 {
@@ -105,8 +99,7 @@ int acl_adoption_plan(struct reg_reader *reader,
         return 0;
     }
     /* The tokens of an incomplete first replication do not work yet. */
-    const bool is_first = version >= FEATURE_EARLIER_SALTS &&
-                          acl_find_by_secret(reader, SLICE_LIT("anonymous"), &anonymous);
+    const bool is_first = acl_find_by_secret(reader, SLICE_LIT("anonymous"), &anonymous);
     const struct token_survey survey = settings->replaces_own_acls
                                            ? (struct token_survey){.has_local = false}
                                            : adoption_survey(reader);
@@ -122,8 +115,7 @@ int acl_adoption_plan(struct reg_reader *reader,
     if (why != NULL) {
         return err_set(e, E_EXISTS, "%s. " REPLACE_HINT, why);
     }
-    why =
-        survey.has_local && !has_salt ? adoption_salt_conflict(&salts, version, plan->salt) : NULL;
+    why = survey.has_local && !has_salt ? adoption_salt_conflict(&salts, plan->salt) : NULL;
     if (why != NULL) {
         return err_set(e, E_EXISTS,
                        "the primary's new salt would invalidate local tokens: %s. To accept the "

@@ -8,12 +8,10 @@
 #include "cluster/federation/acl_diff.h"
 #include "cluster/federation/federation.h"
 
-/* Adds the command that stores the primary's salt to @plan, if it is due. @version is the feature
- * version of this cluster. Returns 0, or E_EXISTS if @plan must not be applied. Call it inside a
- * read transaction. */
+/* Adds the command that stores the primary's salt to @plan, if it is due. Returns 0, or E_EXISTS
+ * if @plan must not be applied. Call it inside a read transaction. */
 int acl_adoption_plan(struct reg_reader *reader,
                       const struct federation_settings *settings,
-                      uint8_t version,
                       struct acl_diff_plan *plan,
                       struct errmsg *e);
 

@@ -3,7 +3,7 @@
  * record without its indexes, which differ between the datacenters.
  *
  * A response is: salt, u64 index, u8 flags, the listed buckets, pairs of u64 key and u64 version,
- * and the objects. The u64 ancestry and a u8 for a new primary may follow. */
+ * and the objects. The u64 ancestry and a u8 for a new primary follow. */
 #include "cluster/federation/acl_diff.h"
 
 #include "base/hash.h"
@@ -337,9 +337,8 @@ static int acl_response_decode(struct slice body,
     }
     *pairs = rd_bytes(&in);
     *objects = rd_bytes(&in);
-    const bool has_ancestry = rd_left(&in) > 0;
-    out->ancestry = has_ancestry ? (int64_t)rd_u64(&in) : 0;
-    out->is_new = has_ancestry && rd_u8(&in) != 0;
+    out->ancestry = (int64_t)rd_u64(&in);
+    out->is_new = rd_u8(&in) != 0;
     return rd_ok(&in) && out->salt.len == REG_ACL_SALT && pairs->len % (2 * sizeof(uint64_t)) == 0
                ? 0
                : E_PROTO;

@@ -3,8 +3,7 @@
  *     PAUSED ─ request ─► WAITING ─ response ─► APPLYING ─ all proposals have ended ─► PAUSED
  *
  * Each round compares the stores anew, so a failed round needs no repair. A restore starts a round
- * at once. So does a change of the auth methods, because below FEATURE_LOCAL_ACL_DELETION the
- * deletion of a method also deletes replicated tokens. */
+ * at once. */
 #include "cluster/federation/federation_private.h"
 
 #include <stdio.h>
@@ -22,8 +21,6 @@
 enum {
     PAUSE_FACTOR = 4, /* times the duration of the comparison, which limits its share of a core */
     RETRY_MS = 1000,
-    STARTUP_MS = 10000,
-    STARTUP_RETRY_MS = 100,
     RESPONSE_TIMEOUT_MS = 45000,
     ERROR_SHOWN_MAX = 200
 };
@@ -169,30 +166,6 @@ static void replicator_plan_revocation(struct federation *federation, struct sli
     }
 }
 
-/* Writes the digests of the objects that cannot expire during the round. Returns false and writes
- * nothing if tombstones make them unnecessary. */
-static bool replicator_digest_unexpired(struct federation *federation, uint64_t out[ACL_BUCKETS])
-{
-    const struct federation_state *state = &federation->options.state;
-    if (reg_feature_version(state->store) >= FEATURE_LOCAL_ACL_DELETION) {
-        return false;
-    }
-    const int64_t end_ns = federation->replicator.now_ns + RESPONSE_TIMEOUT_MS * INT64_C(1000000);
-    reg_read_begin(state->reader);
-    acl_diff_digest(state->reader, end_ns, out);
-    reg_read_end(state->reader);
-    return true;
-}
-
-/* Returns true if a replicated object was deleted here since the request, and has no tombstone.
- * Expirations are ignored, because frequent ones would discard every response. */
-static bool replicator_missed_deletion(struct federation *federation)
-{
-    uint64_t digests[ACL_BUCKETS];
-    return replicator_digest_unexpired(federation, digests) &&
-           memcmp(digests, federation->replicator.digests, sizeof digests) != 0;
-}
-
 void replicator_on_response(struct federation *federation, const struct agent_response *response)
 {
     struct acl_replicator *replicator = &federation->replicator;
@@ -202,9 +175,6 @@ void replicator_on_response(struct federation *federation, const struct agent_re
         return;
     }
     reg_reader_sync(reader);
-    if (response->status == 0 && replicator_missed_deletion(federation)) {
-        replicator->is_touched = true;
-    }
     if (replicator->is_touched) {
         return; /* the response is outdated, and replicator_update() starts again */
     }
@@ -224,9 +194,7 @@ void replicator_on_response(struct federation *federation, const struct agent_re
     int rc = acl_diff_plan(reader, response->body, replicator->now_ns, replicator->local_index,
                            &replicator->plan);
     if (rc == 0) {
-        rc = acl_adoption_plan(reader, &federation->options.settings,
-                               reg_feature_version(federation->options.state.store),
-                               &replicator->plan, &e);
+        rc = acl_adoption_plan(reader, &federation->options.settings, &replicator->plan, &e);
     }
     reg_read_end(reader);
     if (rc != 0) {
@@ -254,7 +222,6 @@ static int replicator_send(struct federation *federation, struct wan_link *link,
     const uint64_t began_ms = clock_mono_ms();
     replicator->local_index = reg_published_index(federation->options.state.store);
     replicator->now_ns = request.now_ns;
-    (void)replicator_digest_unexpired(federation, replicator->digests); /* they may be unused */
     reg_read_begin(reader);
     acl_diff_digest(reader, request.now_ns, request.digests);
     reg_read_end(reader);
@@ -302,15 +269,8 @@ static void replicator_begin_round(struct federation *federation, const struct w
     const struct federation_state *state = &federation->options.state;
     char room[ACL_SECRET_MAX + 1];
     const struct slice token = acl_own_get(state->acl, ACL_OWN_REPLICATION, room);
-    const bool is_supported = reg_feature_version(state->store) >= FEATURE_ACL_REPLICATION;
-    /* A new cluster agrees on its features only after its first election. */
-    const bool is_new_leader = clock_mono_ms() - federation->replicator.elected_ms < STARTUP_MS;
     if (token.len == 0) {
         replicator_fail(federation, "no replication token is set; set acl.tokens.replication");
-    } else if (!is_supported && is_new_leader) {
-        replicator_enter(&federation->replicator, REPLICATOR_PAUSED, STARTUP_RETRY_MS);
-    } else if (!is_supported) {
-        replicator_fail(federation, "in this datacenter, " FEATURE_HINT);
     } else if (primary == NULL) {
         replicator_fail_unreachable(federation);
     } else if (replicator_send(federation, primary->link, token) != 0) {
@@ -329,11 +289,6 @@ static void replicator_on_touched(struct reg_sub *sub)
     container_of(sub, struct acl_replicator, watch)->is_touched = true;
 }
 
-static void replicator_on_methods_touched(struct reg_sub *sub)
-{
-    container_of(sub, struct acl_replicator, methods_watch)->is_touched = true;
-}
-
 int replicator_start(struct federation *federation)
 {
     struct acl_replicator *replicator = &federation->replicator;
@@ -345,12 +300,6 @@ int replicator_start(struct federation *federation)
                       REG_W_AGENT, SLICE_LIT(MIGRATION_WATCH_NAME)) != 0) {
         return E_NOMEM;
     }
-    replicator->methods_watch.touched = replicator_on_methods_touched;
-    list_init(&replicator->methods_watch.link);
-    if (replicator_is_configured(federation)) { /* a key without a name needs no memory */
-        (void)reg_watch_add(reg_reader_watch(federation->options.state.reader),
-                            &replicator->methods_watch, REG_W_ACL_METHODS, slice_of(NULL, 0));
-    }
     (void)uv_timer_init(federation->options.loop, &replicator->timer); /* it cannot fail */
     return 0;
 }
@@ -359,8 +308,6 @@ void replicator_stop(struct federation *federation)
 {
     reg_watch_remove(reg_reader_watch(federation->options.state.reader),
                      &federation->replicator.watch);
-    reg_watch_remove(reg_reader_watch(federation->options.state.reader),
-                     &federation->replicator.methods_watch);
     uv_close((uv_handle_t *)&federation->replicator.timer, NULL);
 }
 
@@ -389,7 +336,6 @@ static bool replicator_follow_leadership(struct federation *federation)
     const uint64_t term = status.leads && acl_book_mode(state->tokens).on ? status.term : 0;
     if (term != replicator->term) {
         replicator->term = term;
-        replicator->elected_ms = clock_mono_ms();
         replicator_restart(replicator);
         federation->acl_replication.running = term != 0;
         federation->dirty = true;

@@ -119,9 +119,7 @@ static void source_compare(struct acl_source *source)
     }
     reg_read_begin(reader);
     const bool differs = acl_diff_respond(reader, &source->request, &body);
-    if (reg_feature_version(source->state->store) >= FEATURE_ACL_ANCESTRY) {
-        acl_diff_put_ancestry(reader, &body);
-    }
+    acl_diff_put_ancestry(reader, &body);
     reg_read_end(reader);
     if (!buf_ok(&body)) {
         source_send(source, E_NOMEM, slice_str(err_text(E_NOMEM)));

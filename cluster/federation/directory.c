@@ -305,12 +305,12 @@ bool directory_expects_report(const struct directory *directory, const char *dat
     return false;
 }
 
-void directory_confirm(struct directory *directory, bool awaits_reports)
+void directory_confirm(struct directory *directory)
 {
     for (size_t i = 0; i < directory->members.len; i++) {
         struct wan_member *member = directory->members.items[i];
         if (member->evidence != WAN_CONFIRMED && member_is_identified(member) &&
-            !(awaits_reports && directory_expects_report(directory, member->server.datacenter))) {
+            !directory_expects_report(directory, member->server.datacenter)) {
             member->evidence = WAN_CONFIRMED;
         }
     }
@@ -476,7 +476,7 @@ void directory_sweep(struct directory *directory)
 
 /* An empty datacenter name ends the servers. The key, last removal and cluster ID of each follow as
  * one text, and then the removals. */
-void directory_encode(const struct directory *directory, bool has_identities, struct buf *out)
+void directory_encode(const struct directory *directory, struct buf *out)
 {
     struct buf identities = BUF_INIT;
     for (size_t i = 0; i < directory->members.len; i++) {
@@ -490,7 +490,7 @@ void directory_encode(const struct directory *directory, bool has_identities, st
                     AGENT_CLUSTER_ID);
         }
     }
-    if (has_identities && identities.len + directory->removals.count > 0) {
+    if (identities.len + directory->removals.count > 0) {
         buf_put_bytes(out, SLICE_LIT(""));
         buf_put_bytes(out, buf_slice(&identities));
         wan_removals_encode(out, &directory->removals);
@@ -499,7 +499,7 @@ void directory_encode(const struct directory *directory, bool has_identities, st
     buf_fini(&identities);
 }
 
-bool directory_decode(struct directory *directory, struct slice encoded)
+void directory_decode(struct directory *directory, struct slice encoded)
 {
     struct reg_wan_server server;
     struct rd rest = rd_of(encoded);
@@ -508,7 +508,7 @@ bool directory_decode(struct directory *directory, struct slice encoded)
         rest = in;
     }
     if (rd_bytes(&rest).len > 0 || !rd_ok(&rest)) {
-        return false;
+        return;
     }
     for (struct rd in = rd_of(rd_bytes(&rest)); rd_ok(&in) && rd_left(&in) > 0;) {
         struct wan_member *member = directory_find_key(directory, rd_u64(&in));
@@ -521,7 +521,6 @@ bool directory_decode(struct directory *directory, struct slice encoded)
         }
     }
     directory_learn_removals(directory, rd_raw(&rest, rd_left(&rest)));
-    return true;
 }
 
 /* ---- targets ---- */

@@ -81,9 +81,9 @@ struct wan_member *directory_admit(struct directory *directory,
 bool directory_has_namesake(const struct directory *directory, const struct wan_hello *hello);
 /* Returns true if a server outside @datacenter has neither responded nor failed yet. */
 bool directory_expects_report(const struct directory *directory, const char *datacenter);
-/* Confirms the cluster ID of each datacenter. With @awaits_reports, it first waits until each
- * server outside that datacenter has responded or failed. */
-void directory_confirm(struct directory *directory, bool awaits_reports);
+/* Confirms the cluster ID of each datacenter, after each server outside that datacenter has
+ * responded or failed. */
+void directory_confirm(struct directory *directory);
 /* Returns true if @member is alive, and its cluster ID is confirmed. */
 bool wan_member_is_usable(const struct wan_member *member);
 /* Returns a live local server that knows another primary cluster than that of @primary, or NULL. */
@@ -101,12 +101,11 @@ void directory_hear(struct directory *directory,
                     uint64_t rtt_ns);
 /* Removes the server "node.datacenter". Returns 0, E_NOTFOUND, or E_BUSY if it is alive. */
 int directory_forget(struct directory *directory, struct slice wan_name);
-/* Appends the servers of the other datacenters, as for directory_learn(). With @has_identities,
- * their cluster IDs and the removals follow, in a form that older releases ignore. */
-void directory_encode(const struct directory *directory, bool has_identities, struct buf *out);
-/* Adds the output of directory_encode(), up to the first damage. Returns true if it has identities.
- */
-bool directory_decode(struct directory *directory, struct slice encoded);
+/* Appends the servers of the other datacenters, as for directory_learn(), and then their cluster
+ * IDs and the removals. */
+void directory_encode(const struct directory *directory, struct buf *out);
+/* Adds the output of directory_encode(), up to the first damage. */
+void directory_decode(struct directory *directory, struct slice encoded);
 /* Makes the local members match @view. There are none unless the directory is federated or
  * learning. */
 void directory_follow_cluster(struct directory *directory, const struct reg_cluster_view *view);

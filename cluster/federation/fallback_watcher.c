@@ -317,7 +317,7 @@ void fallback_tick(struct federation *federation)
     const struct reg_proposer_status status = reg_proposer_status(state->proposer);
     watcher->quiet_ticks -= watcher->quiet_ticks > 0;
     watcher->term = status.term;
-    if (!status.leads || reg_feature_version(state->store) < FEATURE_ROUTE_FALLBACK) {
+    if (!status.leads) {
         fallback_reset(federation);
     } else if (watcher->n_awaited > 0 && ++watcher->waited_ticks >= RESPONSE_TIMEOUT_TICKS) {
         fallback_finish_round(federation);

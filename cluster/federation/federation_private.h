@@ -31,17 +31,14 @@ struct acl_replicator {
     enum replicator_state state;
     uv_timer_t timer;
     struct reg_sub watch; /* for a restore */
-    struct reg_sub methods_watch;
     bool awaits_link;    /* the pause ends when the primary is reachable */
-    bool is_touched;     /* by one of the watches */
+    bool is_touched;     /* by the watch */
     bool is_due;         /* the pause or the wait has ended */
     uint64_t term;       /* in which this server is the leader and replicates, or 0 */
-    uint64_t elected_ms; /* when that term began */
     uint64_t generation; /* of the primary's server that has the request */
     uint64_t call_id;
     int64_t now_ns;                /* of the request */
     uint64_t local_index;          /* likewise */
-    uint64_t digests[ACL_BUCKETS]; /* see replicator_missed_deletion() */
     bool may_wait;                 /* the last round left no difference */
     uint64_t scan_ms;
     unsigned char token_hash[REG_ACL_HASH]; /* of the request's token */
@@ -101,7 +98,6 @@ struct federation {
     struct buf servers;                         /* likewise */
     struct buf removals;                        /* likewise */
     struct buf identities;                      /* likewise */
-    bool has_identities;                        /* the cluster has reached FEATURE_WAN_IDENTITY */
     uint64_t lists_hash;                        /* of the four lists and has_leader */
     struct reg_acl_replication acl_replication; /* a follower copies it from the leader */
     /* known_servers_uv.c */

@@ -19,8 +19,9 @@ int federation_read_hello(const struct federation *federation,
                           struct errmsg *e)
 {
     const struct reg_wan_server *self = &federation->directory.self.server;
-    if (wan_hello_decode(payload, out) != 0) {
-        return err_set(e, E_PROTO, "the server's HELLO is malformed");
+    const int rc = wan_hello_decode(payload, out);
+    if (rc != 0) {
+        return err_set(e, rc, rc == E_OUTDATED ? OLD_SERVER_HINT : "the server's HELLO is malformed");
     }
     if (strcmp(out->server.datacenter, self->datacenter) == 0 &&
         strcmp(out->server.node_id, self->node_id) == 0) {
@@ -33,10 +34,16 @@ int federation_read_hello(const struct federation *federation,
     return cluster_conn_verify_datacenter(conn, out->server.datacenter, e);
 }
 
+static void federation_put_hello(const struct federation *federation, struct buf *out)
+{
+    const uint8_t version = reg_feature_version(federation->options.state.store);
+    wan_hello_encode(out, &federation->directory.self);
+    buf_put_u8(out, version != 0 ? version : (uint8_t)FEATURE_FLOOR);
+}
+
 static void federation_encode_hello(void *arg, struct buf *out)
 {
-    const struct federation *federation = arg;
-    wan_hello_encode(out, &federation->directory.self);
+    federation_put_hello(arg, out);
 }
 
 int federation_send_hello(const struct federation *federation,
@@ -44,7 +51,7 @@ int federation_send_hello(const struct federation *federation,
                           enum agent_frame type)
 {
     struct buf payload = BUF_INIT;
-    wan_hello_encode(&payload, &federation->directory.self);
+    federation_put_hello(federation, &payload);
     const int rc = buf_ok(&payload) ? cluster_conn_send(conn, type, buf_slice(&payload)) : E_NOMEM;
     buf_fini(&payload);
     return rc;
@@ -70,10 +77,8 @@ static void federation_list_servers(struct federation *federation,
     }
     buf_reset(&federation->removals);
     buf_reset(&federation->identities);
-    if (federation->has_identities) {
-        directory_encode_identities(&federation->directory, &federation->identities);
-        wan_removals_encode(&federation->removals, &federation->directory.removals);
-    }
+    directory_encode_identities(&federation->directory, &federation->identities);
+    wan_removals_encode(&federation->removals, &federation->directory.removals);
     const uint64_t names = hash64(HASH64_INIT, buf_slice(&federation->cluster_names));
     const uint64_t servers =
         hash64(names + federation->has_leader, buf_slice(&federation->servers));
@@ -89,10 +94,8 @@ static void federation_confirm(struct federation *federation)
     for (size_t i = 0; i < directory->members.len; i++) {
         knows_own_cluster |= directory_is_local(directory, directory->members.items[i]);
     }
-    if (federation->has_loaded && !federation->has_identities) {
-        directory_confirm(directory, false); /* this cluster neither stores nor reports IDs */
-    } else if (knows_own_cluster && !seeds_are_pending(federation)) {
-        directory_confirm(directory, true);
+    if (knows_own_cluster && !seeds_are_pending(federation)) {
+        directory_confirm(directory);
     }
 }
 
@@ -103,8 +106,6 @@ void federation_refresh(struct federation *federation)
     federation->options.cluster->view(federation->options.cluster, &view);
     federation->has_cluster = memcmp(view.cluster_id, no_cluster, sizeof no_cluster) != 0;
     federation->has_leader = view.leader_id != 0;
-    federation->has_identities |=
-        reg_feature_version(federation->options.state.store) >= FEATURE_WAN_IDENTITY;
     federation->directory.now_ms = (uint64_t)(clock_wall_ns() / 1000000);
     for (unsigned i = 0; i < view.n; i++) {
         if (view.servers[i].self) {

@@ -137,9 +137,8 @@ static void inbound_on_hello(struct inbound *inbound, struct slice payload)
     }
     inbound->hello = hello;
     inbound->welcomed = true;
-    const uint8_t version = reg_feature_version(inbound->federation->options.state.store);
     const int rc = is_tunnel
-                       ? cluster_conn_send(inbound->conn, AGENT_WELCOME, tunnel_welcome(version))
+                       ? cluster_conn_send(inbound->conn, AGENT_WELCOME, tunnel_welcome())
                        : federation_send_hello(inbound->federation, inbound->conn, AGENT_WELCOME);
     if (rc != 0) {
         inbound_close(inbound);
@@ -158,9 +157,7 @@ static uint64_t inbound_stale_index(const struct federation *federation)
 {
     struct reg *store = federation->options.state.store;
     const bool serves = inbound_has_caught_up(federation) && !federation->is_stopping;
-    return serves && reg_feature_version(store) >= FEATURE_WAN_STALE_INDEX
-               ? reg_published_index(store)
-               : 0;
+    return serves ? reg_published_index(store) : 0;
 }
 
 /* The lists are also repeated now and then, because the peer removes a server only while it is not
@@ -248,13 +245,12 @@ static int inbound_take_call(struct inbound *inbound, struct slice payload)
     if (call.kind == AGENT_CALL_FALLBACK) {
         return inbound_respond_fallback(inbound, &call);
     }
-    if (call.kind == AGENT_CALL_KEYRING &&
-        reg_feature_version(inbound->federation->options.state.store) >= FEATURE_WAN_KEYRING) {
+    if (call.kind == AGENT_CALL_KEYRING) {
         return keyring_tasks_add(inbound->federation, inbound->conn, &call);
     }
     return wan_respond(inbound->conn, &(struct agent_response){
                                           call.id, E_UNSUPPORTED,
-                                          SLICE_LIT("in the other datacenter, " FEATURE_HINT)});
+                                          SLICE_LIT("the other datacenter does not know this call")});
 }
 
 /* Unknown frames are ignored, so that a later version can add some. */
@@ -277,13 +273,12 @@ static void inbound_on_frame(void *owner, uint8_t type, struct slice payload)
     }
 }
 
-static bool inbound_on_progress(void *owner)
+static void inbound_on_progress(void *owner)
 {
     struct inbound *inbound = owner;
     if (inbound->welcomed) {
         inbound->silent_ticks = 0;
     }
-    return reg_feature_version(inbound->federation->options.state.store) >= FEATURE_FRAME_PROGRESS;
 }
 
 static void inbound_on_failed(void *owner, const struct cluster_conn_error *error)

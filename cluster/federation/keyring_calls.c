@@ -85,10 +85,6 @@ void keyring_calls_add(struct federation *federation, struct reg_cluster_req *re
         memcpy(datacenter, request->target.p, request->target.len);
     }
     const struct wan_member *target = directory_target(&federation->directory, datacenter);
-    if (reg_feature_version(federation->options.state.store) < FEATURE_WAN_KEYRING) {
-        keyring_reply(request, E_UNSUPPORTED, SLICE_LIT("in this datacenter, " FEATURE_HINT));
-        return;
-    }
     if (target == NULL || !target->alive) {
         keyring_reply(
             request, E_CONN,

@@ -54,7 +54,7 @@ void known_servers_load(struct federation *federation)
     const struct slice content =
         slice_of(bytes, bytes == NULL ? 0 : fread(bytes, 1, FILE_SIZE_MAX, in));
     (void)fclose(in); /* only read from */
-    federation->has_identities = directory_decode(&federation->directory, content);
+    directory_decode(&federation->directory, content);
     federation->has_loaded = federation->directory.members.len > 0;
     federation->saved_hash = known_servers_hash(content);
     free(bytes);
@@ -93,7 +93,7 @@ void known_servers_save(struct federation *federation)
     if (federation->options.settings.data_dir == NULL || federation->saving) {
         return;
     }
-    directory_encode(&federation->directory, federation->has_identities, &content);
+    directory_encode(&federation->directory, &content);
     const uint64_t hash = known_servers_hash(buf_slice(&content));
     const bool is_due =
         hash != federation->saved_hash ||

@@ -163,13 +163,12 @@ static void link_on_response(struct wan_link *link, struct slice payload)
 }
 
 /* The response to a heartbeat can wait behind other data. */
-static bool link_on_progress(void *owner)
+static void link_on_progress(void *owner)
 {
     struct wan_link *link = owner;
     if (link->welcomed) {
         link->waited_ticks = 0;
     }
-    return reg_feature_version(link->federation->options.state.store) >= FEATURE_FRAME_PROGRESS;
 }
 
 static void link_on_frame(void *owner, uint8_t type, struct slice payload)

@@ -64,7 +64,10 @@ bool wan_hello_next(struct rd *in, struct wan_hello *out)
 int wan_hello_decode(struct slice payload, struct wan_hello *out)
 {
     struct rd in = rd_of(payload);
-    return wan_hello_next(&in, out) ? 0 : E_PROTO;
+    if (!wan_hello_next(&in, out)) {
+        return E_PROTO;
+    }
+    return rd_left(&in) > 0 && rd_u8(&in) < FEATURE_FLOOR ? E_OUTDATED : 0;
 }
 
 static void wan_replication_pack(struct buf *out, const struct reg_acl_replication *replication)
@@ -117,7 +120,7 @@ CODEC(wan_status,
       BYTES(cluster_names),
       BYTES(servers),
       FIELD(wan_replication, acl_replication),
-      OPTIONAL(true, BOOL(is_leader)),
+      BOOL(is_leader),
       OPTIONAL(m->removals.len + m->identities.len > 0 || m->stale_index != 0, BYTES(removals)),
       OPTIONAL(m->identities.len > 0 || m->stale_index != 0, BYTES(identities)),
       OPTIONAL(m->stale_index != 0, U64(stale_index)),

@@ -9,9 +9,10 @@
  *           ◄───────────────────────────────── RESPONSE (acl_diff.h, *_protocol.h)
  *     FORGET "node.datacenter" ──────────────►
  *
- * HELLO and WELCOME both have a struct wan_hello. A tunnel sends the same HELLO, and receives an
- * empty WELCOME. A decoder returns 0 or E_PROTO. It validates all names,
- * and ignores trailing bytes, so that a later version can append fields. */
+ * HELLO and WELCOME both have a struct wan_hello, and then the feature version of the sender's
+ * cluster as a u8, which the previous release omits. A tunnel sends the same HELLO, and receives
+ * tunnel_welcome(). A decoder returns 0 or E_PROTO. It validates all names, and ignores trailing
+ * bytes, so that a later version can append fields. */
 #ifndef CLUSTER_FEDERATION_WAN_PROTOCOL_H_
 #define CLUSTER_FEDERATION_WAN_PROTOCOL_H_
 
@@ -23,6 +24,7 @@ struct wan_hello {
     uint8_t cluster[AGENT_CLUSTER_ID];
 };
 void wan_hello_encode(struct buf *out, const struct wan_hello *hello);
+/* Decodes a HELLO or WELCOME. Returns E_OUTDATED if its version is below the floor. */
 int wan_hello_decode(struct slice payload, struct wan_hello *out);
 /* Decodes the next item of a list. Returns false at its end, or if it is malformed. */
 bool wan_hello_next(struct rd *in, struct wan_hello *out);
@@ -30,7 +32,7 @@ bool wan_hello_next(struct rd *in, struct wan_hello *out);
 /* The lists are omitted if they have not changed on this connection. */
 struct wan_status {
     bool has_leader;
-    bool is_leader; /* an older server omits it */
+    bool is_leader;
     bool has_lists;
     struct slice cluster_names; /* the servers of the sender's datacenter, by buf_put_bytes() */
     struct slice servers;       /* those that the sender reaches, by wan_server_encode() */
@@ -38,7 +40,7 @@ struct wan_status {
     struct slice removals;   /* by wan_removals_encode() */
     struct slice identities; /* the servers with a confirmed cluster ID, by wan_hello_encode() */
     /* The index of the state that stale reads get. It is 0 if the sender has not caught up since
-     * its start, is stopping, or lacks FEATURE_WAN_STALE_INDEX. */
+     * its start, or is stopping. */
     uint64_t stale_index;
     struct reg_acl_replication acl_replication; /* `running` only if the sender replicates */
 };

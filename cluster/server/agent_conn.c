@@ -33,7 +33,6 @@ void agent_conn_close(struct agent_conn *agent, enum member_loss loss)
     }
     if (agent->state == CONN_ADMITTED) {
         agent->listener->n_admitted--;
-        agent_lookups_add_old_agents(agent->listener->options.store, -agent->omits_lookups);
     }
     agent->state = CONN_CLOSED;
     agent->loss = loss;
@@ -142,11 +141,9 @@ static void agent_conn_send_welcome(struct agent_conn *agent)
     const struct agent_listener *listener = agent->listener;
     struct buf payload = BUF_INIT;
     struct agent_welcome welcome = {.server = slice_str(listener->options.node),
-                                    .status = listener->status};
+                                    .status = listener->status,
+                                    .zone_subnets = listener->options.zone_subnets};
     welcome.status.feature_version = agent->feature_version;
-    if (agent->feature_version >= FEATURE_AGENT_VERSION) {
-        welcome.zone_subnets = listener->options.zone_subnets;
-    }
     memcpy(welcome.cluster, listener->view.cluster_id, sizeof welcome.cluster);
     memcpy(welcome.ticket, agent->ticket, sizeof welcome.ticket);
     agent_welcome_encode(&payload, &welcome);
@@ -171,11 +168,8 @@ static void agent_conn_on_admitted(void *owner)
     heartbeats_refresh(listener);
     agent_conn_enter(agent, CONN_ADMITTED);
     listener->n_admitted++;
-    agent->omits_lookups =
-        MIN(agent->hello.feature_version, agent->feature_version) < FEATURE_AGENT_LOOKUPS;
-    agent_lookups_add_old_agents(listener->options.store, agent->omits_lookups);
     heartbeats_add(agent);
-    agent_problems_begin(agent);
+    problem_clear(CONDITION_AGENT_REJECTED, slice_str(cluster_conn_peer(agent->conn)));
     cluster_conn_admit(agent->conn);
     agent_conn_send_welcome(agent);
     log_debug("agent.listener", "A client agent connected: node=%.*s address=%s",
@@ -252,14 +246,9 @@ static void agent_conn_poll_sync(struct agent_conn *agent)
                           "the agent belongs to another cluster");
     } else if (ready && cluster_conn_check_peer(agent->conn, is_member, &why) != 0) {
         agent_conn_refuse(agent, AGENT_REFUSED_OTHER, "%s", why.text);
-    } else if (ready && version >= FEATURE_CLIENT_AGENTS && (!at_barrier || expired)) {
+    } else if (ready && version != 0 && (!at_barrier || expired)) {
         agent->feature_version = version;
         agent_conn_join(agent);
-    } else if (expired && ready && version > 0) {
-        agent_conn_refuse(
-            agent, AGENT_REFUSED_OTHER,
-            "the cluster's feature version is %u, but client agents need %u: " FEATURE_HINT,
-            version, FEATURE_CLIENT_AGENTS);
     } else if (expired) {
         agent_conn_refuse(agent, AGENT_REFUSED_BUSY,
                           "the server has not caught up with the cluster, or has not joined one");
@@ -393,13 +382,12 @@ static void agent_conn_on_frame(void *owner, uint8_t type, struct slice payload)
     }
 }
 
-static bool agent_conn_on_progress(void *owner)
+static void agent_conn_on_progress(void *owner)
 {
     struct agent_conn *agent = owner;
     if (agent->state == CONN_ADMITTED) {
         heartbeats_on_frame(agent);
     }
-    return agent->feature_version >= FEATURE_FRAME_PROGRESS;
 }
 
 static void agent_conn_on_drained(void *owner)
@@ -449,20 +437,16 @@ void agent_conn_accept(void *arg, struct cluster_conn *conn, enum cluster_purpos
 
 /* ---- closing ---- */
 
-void agent_conn_redirect(struct agent_conn *agent, const char *reason)
-{
-    const struct agent_refusal refusal = {.reason = AGENT_REFUSED_BUSY, .text = slice_str(reason)};
-    if (agent->state != CONN_DETACHING) {
-        agent_conn_send_refusal(agent, refusal);
-    }
-    agent_conn_close(agent, MEMBER_SERVER_STOPPING);
-}
-
 static void agent_conn_close_list(struct list *agents)
 {
     while (!list_empty(agents)) {
-        agent_conn_redirect(container_of(agents->next, struct agent_conn, link),
-                            "the server is stopping");
+        struct agent_conn *agent = container_of(agents->next, struct agent_conn, link);
+        if (agent->state != CONN_DETACHING) {
+            agent_conn_send_refusal(agent,
+                                    (struct agent_refusal){.reason = AGENT_REFUSED_BUSY,
+                                                           .text = SLICE_LIT("the server is stopping")});
+        }
+        agent_conn_close(agent, MEMBER_SERVER_STOPPING);
     }
 }
 

@@ -30,7 +30,6 @@ struct agent_listener_options {
     const char *insecure;          /* logged when the first agent connects; may be NULL */
     uint64_t reconnect_timeout_ms; /* after which a failed agent's node is removed */
     unsigned files_max;            /* the limit of file descriptors of the process */
-    int64_t certificate_warning_s; /* before the expiry of an agent's certificate; may be 0 */
     bool disable_coordinates;
     struct slice zone_subnets;             /* see struct agent_welcome */
     struct federation_settings federation; /* used if trust->wan is set */

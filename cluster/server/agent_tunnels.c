@@ -146,7 +146,7 @@ void agent_tunnel_on_hello(struct agent_conn *tunnel, struct slice payload)
     memcpy(tunnel->ticket, hello.ticket, sizeof tunnel->ticket);
     tunnel->state = CONN_DETACHING;
     struct buf welcome = BUF_INIT;
-    buf_add_slice(&welcome, tunnel_welcome(reg_feature_version(tunnel->listener->options.store)));
+    buf_add_slice(&welcome, tunnel_welcome());
     agent_conn_send(tunnel, AGENT_WELCOME, &welcome);
     buf_fini(&welcome);
     if (tunnel->state == CONN_DETACHING) {

@@ -30,14 +30,12 @@ static enum tracker_outcome health_plan_passing(struct reg_reader *rd,
 {
     struct reg_node stored;
     struct reg_member member;
-    /* Only the leader compares these fields, because an older leader does not store them. An older
-     * server does not report the release. */
+    /* Only the leader compares these fields, because the previous release stores no secret. */
     if (claim_is_registered(rd, claim) && reg_node_find(rd, claim->node.name, &stored) &&
         reg_member_read(rd, &stored, &member) &&
         member.settings.feature_version == claim->settings.feature_version &&
         slice_eq(member.settings.secret_hash, claim->settings.secret_hash) &&
-        (claim->settings.release.len == 0 ||
-         slice_eq(member.settings.release, claim->settings.release))) {
+        slice_eq(member.settings.release, claim->settings.release)) {
         return TRACKER_WRITTEN;
     }
     if (claim_check_servers(rd, NULL, claim, why) != 0) {

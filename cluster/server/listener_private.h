@@ -70,12 +70,8 @@ struct agent_conn {
     struct barrier_waiter sync; /* precedes the authorization of a HELLO */
     bool store_is_current;      /* the read barrier has passed since the last HELLO */
     bool has_ticket;
-    bool omits_lookups;      /* it was admitted below FEATURE_AGENT_LOOKUPS */
     uint8_t feature_version; /* of the cluster when the agent joined */
     struct buf problems;     /* the last AGENT_PROBLEMS */
-    /* Of an agent that cannot report its problems: cluster_conn_certificate_end_s(). */
-    int64_t certificate_end_s;
-    int64_t recheck_s; /* Unix time at which such an agent must reconnect */
     struct member *member;
     struct subscriber *subscriber;
     struct agent_calls calls;
@@ -177,8 +173,6 @@ void agent_conn_refuse(struct agent_conn *agent,
                        enum agent_refusal_reason reason,
                        const char *format,
                        ...) __attribute__((format(printf, 3, 4)));
-/* Closes the connection without a fault, so that the agent connects again at once. */
-void agent_conn_redirect(struct agent_conn *agent, const char *reason);
 /* Marks the connection as closed. A second call does nothing. */
 void agent_conn_close(struct agent_conn *agent, enum member_loss loss);
 /* Advances a connection in `pending`, or refuses it after its timeout. */
@@ -230,8 +224,6 @@ int agent_receipts_on_call(struct pending_call *call, struct slice body);
 
 /* ---- agent_problems.c ---- */
 
-/* Begins to report the problems of an agent that was just admitted. */
-void agent_problems_begin(struct agent_conn *agent);
 void agent_problems_on_frame(struct agent_conn *agent, struct slice payload);
 /* Reports the problems of all admitted agents again, if that is due. */
 void agent_problems_renew(struct agent_listener *listener);

@@ -237,15 +237,12 @@ static int member_report_claim(struct member *member,
         .settings = {hello->reconnect_timeout_ms,
                      hello->serf_port,
                      hello->version,
-                     0,
+                     hello->feature_version,
                      hello->release,
                      {NULL, 0}},
         .node = hello->node,
     };
     const uint8_t version = reg_feature_version(member->membership->options.store);
-    if (version >= FEATURE_AGENT_REMOVALS) {
-        claim.settings.feature_version = hello->feature_version;
-    }
     unsigned char secret_hash[REG_ACL_HASH];
     if (version >= FEATURE_AGENT_SECRETS && hello->secret.len > 0) {
         acl_secret_hash(hello->node.id, hello->secret, secret_hash);

@@ -153,9 +153,10 @@ int vet_hello(const struct agent_hello *hello,
     if (setting != NULL) {
         return err_set(e, E_INVAL, "the agent's %s is invalid: correct its configuration", setting);
     }
-    if (hello->feature_version < FEATURE_CLIENT_AGENTS) {
-        return err_set(e, E_INVAL, "the agent's feature version %u is too old: upgrade the agent",
-                       hello->feature_version);
+    if (hello->feature_version < FEATURE_FLOOR) {
+        return err_set(e, E_INVAL,
+                       "the agent is older than Rollcall " FEATURE_FLOOR_RELEASE
+                       ": install that release or a later one on it");
     }
     if (!slice_ieq(hello->datacenter, slice_str(datacenter))) {
         const struct slice shown = vet_truncate(hello->datacenter, NAME_SHOWN_MAX);
@@ -437,8 +438,7 @@ static int vet_deregister(struct vetting *v, const struct reg_deregister *c)
     if (c->service_id.len == 0 && c->check_id.len == 0) {
         return vet_forbid(v, "deregister its node; it must leave the cluster");
     }
-    if (c->decided_index != 0 ||
-        (c->only_drain && reg_feature_version(v->context->store) < FEATURE_DRAIN_YIELDS)) {
+    if (c->decided_index != 0) {
         return vet_forbid(v, "send a deregistration with a condition");
     }
     if (agent_is_reservation(c)) {
@@ -536,8 +536,7 @@ int vet_command(const struct vet_context *context,
     rc = vet_decoded(&v, context->decoded);
     if (rc == 0 && out->len > 0) {
         vet_sign(&v, command);
-        if (v.needs_scope && v.token != NULL &&
-            reg_feature_version(context->store) >= FEATURE_WRITE_SCOPE) {
+        if (v.needs_scope && v.token != NULL) {
             /* The state machine reports an exceeded scope. */
             (void)write_scope_attach(context->reader, v.token->acl, context->decoded, out);
         }

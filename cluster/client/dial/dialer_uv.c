@@ -215,6 +215,15 @@ static void attempt_welcomed(struct attempt *attempt, const struct agent_welcome
     }
 }
 
+static void attempt_on_welcome(struct attempt *attempt, const struct agent_welcome *welcome)
+{
+    if (welcome->status.feature_version < FEATURE_FLOOR) {
+        attempt_fail(attempt, (struct dial_failure){.status = E_UNSUPPORTED, .why = OLD_SERVER_HINT}, 0);
+    } else {
+        attempt_welcomed(attempt, welcome);
+    }
+}
+
 static void attempt_on_frame(void *owner, uint8_t type, struct slice payload)
 {
     struct attempt *attempt = owner;
@@ -224,7 +233,7 @@ static void attempt_on_frame(void *owner, uint8_t type, struct slice payload)
         attempt_refused(attempt, &refusal);
     } else if (type == AGENT_WELCOME && attempt->state == ATTEMPT_GREETING &&
                agent_welcome_decode(payload, &welcome) == 0) {
-        attempt_welcomed(attempt, &welcome);
+        attempt_on_welcome(attempt, &welcome);
     } else {
         attempt_fail(
             attempt,

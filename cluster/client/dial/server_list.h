@@ -52,7 +52,7 @@ struct server_list {
     const char *node_id;               /* of the agent; borrowed */
     uint8_t cluster[AGENT_CLUSTER_ID]; /* that the agent belongs to; zeros: none yet */
     bool
-        is_pinned; /* @cluster has FEATURE_AGENT_VERSION, so its ID is saved and HELLO demands it */
+        is_pinned; /* the agent has joined @cluster, so its ID is saved and HELLO demands it */
     bool retry_join_changed; /* since the agent was last welcomed */
     VECTOR(struct known_server) all;
 };
