@@ -5,7 +5,6 @@
 #include "revision.h" /* made by the Makefile: ROLLCALL_REVISION, ROLLCALL_BUILD_DATE (RFC 3339) */
 
 #define ROLLCALL_VERSION "0.5.0"
-/* The releases that do not announce their version all have this one. */
 /* The API that clients meet, and are told of unless `consul_version` names another. */
 #define CONSUL_VERSION "2.1.0"
 

@@ -113,9 +113,6 @@ int cluster_conn_send(struct cluster_conn *conn, enum agent_frame type, struct s
 size_t cluster_conn_backlog(const struct cluster_conn *conn);
 /* Returns true if received bytes wait in the kernel, as they do after a pause of this process. */
 bool cluster_conn_has_input(const struct cluster_conn *conn);
-/* Returns the number of sent packets that were lost. It decreases when a packet that was sent again
- * proves to have arrived twice. */
-int64_t cluster_conn_losses(const struct cluster_conn *conn);
 /* Renews the agent's certificate if that is due. The owner of a control connection calls it with
  * each heartbeat. */
 void cluster_conn_maintain(struct cluster_conn *conn);

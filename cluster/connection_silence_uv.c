@@ -55,12 +55,6 @@ void cluster_silence_on_write(struct cluster_conn *conn)
     }
 }
 
-int64_t cluster_conn_losses(const struct cluster_conn *conn)
-{
-    struct tcp_activity activity;
-    return tcp_activity_read(stream_fd(&conn->link.stream), &activity) ? activity.losses : 0;
-}
-
 /* ---- on an agent ---- */
 
 /* The silence is counted in polls, so a stall of this thread does not add to it. */

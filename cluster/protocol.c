@@ -1,10 +1,8 @@
 /* Each message is a list of its fields in their order on the wire (base/codec.h). */
 #include "cluster/protocol.h"
 
-#include "registry/cache/update.h"
 #include "registry/codec.h"
 #include "registry/command.h"
-#include "registry/feature.h"
 #include "registry/query/members.h"
 
 /* No error code is this large. The limit keeps a received number within an int. */
@@ -113,16 +111,4 @@ bool agent_is_reservation(const struct reg_deregister *command)
 {
     return command->only_drain && command->service_id.len == 0 &&
            slice_is(command->check_id, REG_SERF_HEALTH);
-}
-
-bool agent_update_needs_receipt(const struct reg_update *update)
-{
-    struct reg_update_item item;
-    struct rd items = rd_of(update->items);
-    while (update->rules >= FEATURE_RECEIPTS && reg_update_next(&items, &item)) {
-        if (item.type == REG_ITEM_OTHER && item.extra.type == REG_EXTRA_MARKS) {
-            return true;
-        }
-    }
-    return false;
 }

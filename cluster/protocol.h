@@ -151,16 +151,9 @@ enum agent_call_kind {
     /* Body: up to AGENT_COMMANDS_MAX pairs of a token and a service name, as buf_put_bytes(). An
      * empty name means a check of the node. The response has a result for each pair, which says
      * whether the token may register it. */
-    AGENT_CALL_CHECK_TOKENS,
-    /* Body: u64 store_index of the last update of the agent's node that needs a receipt. Response:
-     * u8, which is 1 if an outage has delayed such an update since the previous receipt. */
-    AGENT_CALL_RECEIPT
+    AGENT_CALL_CHECK_TOKENS
+    /* An agent of the previous release also sends the next value, and accepts E_UNSUPPORTED. */
 };
-
-struct reg_update;
-/* Returns true if @update has marks (registry/catalog/agent_marks.h), and its server accepts
- * AGENT_CALL_RECEIPT. */
-bool agent_update_needs_receipt(const struct reg_update *update);
 
 enum agent_leave {
     AGENT_LEAVE_UNLESS_RESTARTED = 1, /* a signal: the node stays if the agent returns at once */

@@ -14,7 +14,6 @@ struct tcp_activity {
     bool is_window_closed;   /* written data waits until the peer reads */
     uint8_t probes;          /* keepalive or window probes in a row without a response */
     uint32_t data_silent_ms; /* since the last data */
-    int64_t losses;          /* retransmitted packets, less those that arrived twice */
     /* Only a change of these two sums has a meaning. */
     uint64_t delivered; /* grows when the peer acknowledges new data, in any order */
     uint64_t received;  /* grows with new data, in any order, and with packets that have no data */

@@ -29,7 +29,6 @@ bool tcp_activity_read(int fd, struct tcp_activity *activity)
             unacknowledged && (has_window ? info.tcpi_snd_wnd : info.tcpi_unacked) == 0,
         .probes = info.tcpi_probes,
         .data_silent_ms = info.tcpi_last_data_recv,
-        .losses = (int64_t)info.tcpi_total_retrans - info.tcpi_dsack_dups,
         .delivered = info.tcpi_bytes_acked + info.tcpi_delivered,
         .received = info.tcpi_bytes_received + info.tcpi_rcv_ooopack +
                     (info.tcpi_segs_in - info.tcpi_data_segs_in),

@@ -34,7 +34,6 @@ void local_node_connect(struct local_node *node, const uint8_t cluster[AGENT_CLU
 void local_node_disconnect(struct local_node *node)
 {
     local_exchange_abandon(node);
-    local_receipt_abandon(node);
     node->connected = false;
     node->has_view = false;
     node->ready = false;
@@ -146,7 +145,6 @@ static void catalog_apply_record(struct local_node *node, const struct reg_updat
         catalog_note_binding(node, entry, item->check.service_id);
     }
     local_bytes_set(&entry->remote, local_buf_content(&record));
-    entry->seen_removed = item->removed;
     entry->removed_offline = entry->record.len == 0 && (entry->removed_offline || !node->has_view);
     buf_fini(&record);
     local_mark_queued(node, entry);
@@ -181,23 +179,9 @@ static void catalog_clear(struct local_node *node)
     for (struct list *at = node->table.entries.next; at != &node->table.entries; at = at->next) {
         struct local_entry *entry = container_of(at, struct local_entry, link);
         local_bytes_set(&entry->remote, slice_of(NULL, 0));
-        entry->seen_removed = false;
     }
     catalog_set_marks(node, slice_of(NULL, 0));
     node->has_node = false;
-}
-
-/* Returns true if the cluster regards the node as failed. The connection can outlast that, for
- * example if its server has lost the leader. */
-static bool catalog_shows_failure(const struct local_node *node)
-{
-    const struct local_entry *health =
-        local_table_find(&node->table, LOCAL_CHECK, SLICE_LIT(REG_SERF_HEALTH));
-    const struct local_entry *sync =
-        local_table_find(&node->table, LOCAL_CHECK, SLICE_LIT(REG_AGENT_SYNC));
-    return (sync != NULL && sync->remote.len > 0) ||
-           (health != NULL && health->remote.len > 0 &&
-            reg_status_of(local_check_of(health->remote).status) != REG_PASSING);
 }
 
 void local_node_on_update(struct local_node *node, const struct reg_update *update)
@@ -217,10 +201,6 @@ void local_node_on_update(struct local_node *node, const struct reg_update *upda
     for (struct rd items = rd_of(update->items); reg_update_next(&items, &item);) {
         catalog_apply_item(node, &item);
     }
-    if (!node->has_view || catalog_shows_failure(node)) {
-        node->view.reachable_index = update->store_index;
-    }
-    local_receipt_on_update(node, update);
     node->has_view = true;
     node->view.index = update->store_index;
     node->view.epoch.restored_index = update->restored_index;
@@ -228,11 +208,6 @@ void local_node_on_update(struct local_node *node, const struct reg_update *upda
         catalog_queue_all(node);
         node->calls_until_ready = 2 * (node->table.count / AGENT_COMMANDS_MAX + 2);
     }
-}
-
-void local_node_mark_unreachable(struct local_node *node)
-{
-    node->view.reachable_index = node->view.index;
 }
 
 /* ---- commands with an unknown outcome ---- */
@@ -258,7 +233,6 @@ static void catalog_end_late_period(struct local_node *node)
         }
     }
     node->has_late = false;
-    node->view.expects_unsaved = false;
 }
 
 /* Returns true if the effect of a late command may have arrived and has not been compared yet. */

@@ -14,33 +14,13 @@ bool local_epoch_same(const struct local_epoch *a, const struct local_epoch *b)
            a->node_index == b->node_index && a->restored_index == b->restored_index;
 }
 
-static uint64_t diff_find_mark(const struct hash_map *marks, uint64_t hash)
-{
-    const uint64_t *index = hash_map_find(marks, hash);
-    return index != NULL ? *index : 0;
-}
-
-static uint64_t diff_entry_hash(const struct local_entry *entry)
-{
-    return reg_mark_entry(entry->key.kind == LOCAL_SERVICE, entry->key.id);
-}
-
-static uint64_t diff_conditional_mark(const struct local_entry *entry,
-                                      const struct local_view *view)
-{
-    return diff_find_mark(&view->marks[REG_MARK_DEREGISTERED],
-                          reg_mark_conditional(diff_entry_hash(entry)));
-}
-
 uint64_t local_diff_mark(const struct local_entry *entry,
                          const struct local_view *view,
                          enum reg_mark_action action)
 {
-    const uint64_t conditional =
-        action == REG_MARK_DEREGISTERED ? diff_conditional_mark(entry, view) : 0;
-    return conditional > view->reachable_index
-               ? conditional
-               : diff_find_mark(&view->marks[action], diff_entry_hash(entry));
+    const uint64_t hash = reg_mark_entry(entry->key.kind == LOCAL_SERVICE, entry->key.id);
+    const uint64_t *index = hash_map_find(&view->marks[action], hash);
+    return index != NULL ? *index : 0;
 }
 
 bool local_diff_is_marked(const struct local_entry *entry,
@@ -52,36 +32,11 @@ bool local_diff_is_marked(const struct local_entry *entry,
            local_diff_mark(entry, view, action) > entry->synced_index;
 }
 
-bool local_diff_is_kept(const struct local_entry *entry, const struct local_view *view)
+bool local_diff_is_kept(const struct local_entry *entry)
 {
     /* A deregistered record is retained. When that expires, the entry loses its epoch too. */
-    return entry->remote.len == 0 && diff_conditional_mark(entry, view) != 0 &&
-           entry->synced_epoch.node_index != 0 && entry->retained.len == 0;
-}
-
-/* Returns true if a late command can change the definition of @entry. The deregistration of a
- * service also removes its checks. */
-static bool diff_expects_late_definition(const struct local_entry *entry)
-{
-    return entry->late_definition || (entry->service != NULL && entry->service->late_definition);
-}
-
-static enum local_action diff_missing_entry(const struct local_entry *entry,
-                                            const struct local_view *view)
-{
-    const bool synced = entry->synced_index != 0 && !entry->pending;
-    /* After a crash the agent can reach a server that has not applied the registration yet. */
-    const bool node_lost =
-        !local_epoch_same(&entry->synced_epoch, &view->epoch) || view->index < entry->synced_index;
-    const bool observed = entry->seen_removed && synced && !view->expects_unsaved && !node_lost &&
-                          !diff_expects_late_definition(entry) &&
-                          diff_conditional_mark(entry, view) <= entry->synced_index;
-    if (!observed && !local_diff_is_marked(entry, view, REG_MARK_DEREGISTERED)) {
-        return LOCAL_REGISTER;
-    }
-    const uint64_t conditional = diff_conditional_mark(entry, view);
-    const bool is_unverified = view->unverified_index != 0 && conditional >= view->unverified_index;
-    return is_unverified ? LOCAL_AWAIT_RECEIPT : LOCAL_FORGET;
+    return entry->remote.len == 0 && entry->synced_epoch.node_index != 0 &&
+           entry->retained.len == 0;
 }
 
 static enum local_action diff_service(const struct local_entry *entry)
@@ -137,7 +92,7 @@ enum local_action local_diff_entry(const struct local_entry *entry, const struct
         return unwanted ? LOCAL_DEREGISTER : LOCAL_NONE;
     }
     if (entry->remote.len == 0) {
-        return diff_missing_entry(entry, view);
+        return local_diff_is_marked(entry, view, REG_MARK_DEREGISTERED) ? LOCAL_FORGET : LOCAL_REGISTER;
     }
     const enum local_action action =
         entry->key.kind == LOCAL_SERVICE ? diff_service(entry) : diff_check(entry);

@@ -3,8 +3,7 @@
  *     Local     Catalog                                              Action
  *     absent    absent, or it has another owner                      none
  *     absent    registered by an agent or a file                     deregister
- *     present   absent, with evidence of a deregistration            forget (remote deregistration)
- *     present   absent, with a conditional mark that is unverified   await the receipt
+ *     present   absent, with the mark of a deregistration            forget (remote deregistration)
  *     present   absent otherwise                                     register
  *     present   another status, and ours is unacknowledged           send the status
  *     present   maintenance with another reason or expiry            adopt the reason and expiry
@@ -12,9 +11,8 @@
  *     present   other tags, with EnableTagOverride                   adopt the tags
  *     present   another status                                       adopt the status
  *
- * The evidence is a mark (registry/catalog/agent_marks.h). Older servers have no marks, so a
- * removal that the agent has seen on its current connection is evidence too. A conditional mark
- * is evidence only if the agent was reachable at its index. */
+ * The catalog API leaves no mark (registry/catalog/agent_marks.h), so the agent registers such an
+ * entry again, as Consul's agent does. */
 #ifndef CLUSTER_CLIENT_LOCAL_DIFF_H_
 #define CLUSTER_CLIENT_LOCAL_DIFF_H_
 
@@ -28,7 +26,6 @@ enum local_action {
     LOCAL_DEREGISTER,
     LOCAL_SEND_STATUS,
     LOCAL_FORGET,
-    LOCAL_AWAIT_RECEIPT,
     LOCAL_ADOPT_TAGS,
     LOCAL_ADOPT_MAINTENANCE,
     LOCAL_ADOPT_STATUS
@@ -38,12 +35,6 @@ enum local_action {
 struct local_view {
     struct local_epoch epoch;
     uint64_t index;
-    /* The agent has been connected, and its node alive, for all changes after this index. */
-    uint64_t reachable_index;
-    /* The server has yet to verify that for the changes from this index on. 0: there are none. */
-    uint64_t unverified_index;
-    /* The last process may have sent a deregistration that it could not save. */
-    bool expects_unsaved;
     struct hash_map marks[REG_MARK_ACTIONS]; /* the index of each, by reg_mark.entry */
 };
 
@@ -60,7 +51,7 @@ bool local_diff_is_marked(const struct local_entry *entry,
 
 /* Returns the next action for @entry, which has no command in flight. */
 enum local_action local_diff_entry(const struct local_entry *entry, const struct local_view *view);
-/* Returns true if the catalog API has deleted the registered @entry, and the agent has not. */
-bool local_diff_is_kept(const struct local_entry *entry, const struct local_view *view);
+/* Returns true if the catalog has lost the registered @entry, and the agent has not removed it. */
+bool local_diff_is_kept(const struct local_entry *entry);
 
 #endif

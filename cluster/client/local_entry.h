@@ -71,10 +71,8 @@ struct local_entry {
     struct local_retry status_retry;
     uint64_t retained_until_ms; /* 0: an earlier process has retained the record */
     unsigned foreign_removals;  /* requests that wait for the removal of the catalog's own record */
-    bool seen_removed;          /* an update on this connection has removed the remote record */
     bool removed_offline;       /* the local record was gone when the connection began */
     bool rejected;              /* lookups show the remote record in place of the local one */
-    bool hidden;                /* `rejected` is set only because of a catalog deregistration */
     bool in_call;               /* a command for this entry is in flight */
     bool unsynced;              /* the gauge counts it */
     bool logged;                /* a rejection has been logged */

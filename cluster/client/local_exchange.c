@@ -250,18 +250,6 @@ static struct reg_check exchange_public_check(const struct local_entry *entry)
     return check;
 }
 
-/* Returns true if @check belongs in the registration of its @service. Unchanged checks do too,
- * because the catalog may have lost the service when the command is applied. */
-static bool exchange_includes_check(const struct local_node *node,
-                                    const struct local_entry *service,
-                                    const struct local_entry *check)
-{
-    const enum local_action action = local_diff_entry(check, &node->view);
-    return (action != LOCAL_FORGET && action != LOCAL_AWAIT_RECEIPT) ||
-           (service->remote.len == 0 &&
-            !local_diff_is_marked(check, &node->view, REG_MARK_DEREGISTERED));
-}
-
 static void exchange_encode_service(struct local_node *node,
                                     struct local_entry *entry,
                                     struct buf *out)
@@ -275,7 +263,8 @@ static void exchange_encode_service(struct local_node *node,
         if (checks.len == REG_CHECKS_MAX || size > REG_COMMAND_SIZE_MAX / 2) {
             break; /* the other checks follow in commands of their own */
         }
-        if (exchange_includes_check(node, entry, member) && vector_push(&checks, &check)) {
+        /* Unchanged checks are included, because the catalog may lose the service meanwhile. */
+        if (local_diff_entry(member, &node->view) != LOCAL_FORGET && vector_push(&checks, &check)) {
             exchange_track(node, member, LOCAL_REGISTER, true);
         }
     }
@@ -285,7 +274,7 @@ static void exchange_encode_service(struct local_node *node,
         .service = local_service_of(entry->record),
         .checks = checks.items,
         .n_checks = (unsigned)checks.len};
-    if (local_diff_is_kept(entry, &node->view)) {
+    if (local_diff_is_kept(entry)) {
         registration.flags |= REG_REG_KEPT_BY_AGENT;
     }
     registration.service.token = slice_of(NULL, 0);
@@ -295,7 +284,7 @@ static void exchange_encode_service(struct local_node *node,
 
 /* Returns true if the removal of the check @entry must spare maintenance that has replaced a drain
  * since the last update from the servers. */
-static bool exchange_ends_drain(const struct local_node *node, const struct local_entry *entry)
+static bool exchange_ends_drain(const struct local_entry *entry)
 {
     if (entry->remote.len == 0) {
         return false;
@@ -307,8 +296,7 @@ static bool exchange_ends_drain(const struct local_node *node, const struct loca
 /* Returns true if the servers must save an operator's maintenance of the removed service @entry. A
  * program with a stamp stays registered during maintenance, but could not see any that began while
  * the agent was disconnected. */
-static bool exchange_saves_maintenance(const struct local_node *node,
-                                       const struct local_entry *entry)
+static bool exchange_saves_maintenance(const struct local_entry *entry)
 {
     return entry->removed_offline && entry->remote.len > 0 &&
            reg_map_value(local_service_of(entry->remote).meta, OWNER_STAMP_KEY).len > 0;
@@ -327,11 +315,11 @@ static void exchange_encode(struct local_node *node,
         reg_command_deregister(
             out, &(struct reg_deregister){.node = name,
                                           .service_id = id,
-                                          .only_drain = exchange_saves_maintenance(node, entry)});
+                                          .only_drain = exchange_saves_maintenance(entry)});
     } else if (action == LOCAL_DEREGISTER) {
         reg_command_deregister(
             out, &(struct reg_deregister){
-                     .node = name, .check_id = id, .only_drain = exchange_ends_drain(node, entry)});
+                     .node = name, .check_id = id, .only_drain = exchange_ends_drain(entry)});
     } else if (action == LOCAL_REGISTER) {
         const struct reg_check check = exchange_public_check(entry);
         reg_command_register(
@@ -430,8 +418,7 @@ static struct local_entry *exchange_blocking_service(const struct local_node *no
     const enum local_action next = local_diff_entry(service, &node->view);
     /* A new definition that the servers reject must not stop the checks of the old one. */
     const bool rejected = next == LOCAL_REGISTER && service->logged && service->remote.len > 0;
-    const bool busy = next == LOCAL_REGISTER || next == LOCAL_DEREGISTER || next == LOCAL_FORGET ||
-                      next == LOCAL_AWAIT_RECEIPT;
+    const bool busy = next == LOCAL_REGISTER || next == LOCAL_DEREGISTER || next == LOCAL_FORGET;
     return busy && !rejected ? service : NULL;
 }
 
@@ -570,11 +557,6 @@ static void exchange_compare(struct local_node *node, struct local_entry *entry)
     exchange_confirm(node, entry);
     const enum local_action action = local_diff_entry(entry, &node->view);
     local_mark_unsynced(node, entry, action != LOCAL_NONE);
-    if (action == LOCAL_AWAIT_RECEIPT) {
-        local_records_hide(node, entry);
-        list_push(&node->unverified, &entry->queued);
-        return;
-    }
     local_records_set_rejected(node, entry,
                                action == LOCAL_REGISTER && (entry->logged || entry->rejected));
     if (action == LOCAL_NONE) {

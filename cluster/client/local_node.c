@@ -95,7 +95,7 @@ static int node_load(struct local_node *node, struct slice file, struct errmsg *
     }
     node->journal.feature_version = header.feature_version;
     node->journal.can_append = ignored == 0;
-    node->has_late = node->view.expects_unsaved = !header.clean;
+    node->has_late = !header.clean;
     if (ignored > 0) {
         log_warn(LOCAL_LOG, "Ignored an incomplete write at the end of the local state: bytes=%zu",
                  ignored);
@@ -137,7 +137,6 @@ int local_node_new(struct local_node **out,
     list_init(&node->queue);
     list_init(&node->unwritten);
     list_init(&node->delayed);
-    list_init(&node->unverified);
     const int rc = node_open(node, file, e);
     if (rc != 0) {
         local_node_free(node);
@@ -199,7 +198,6 @@ uint64_t local_node_step(struct local_node *node, uint64_t now_ms)
     local_journal_step(node);
     const uint64_t late_ms = local_catalog_step(node);
     local_undo_restore(node);
-    const uint64_t receipt_ms = local_receipt_step(node);
     const uint64_t retry_ms = local_exchange_step(node);
     const uint64_t tokens_ms = local_tokens_step(node);
     const uint64_t expiry_ms = local_undo_expire(node);
@@ -213,7 +211,7 @@ uint64_t local_node_step(struct local_node *node, uint64_t now_ms)
     }
     reg_reader_sync(node->reader); /* discards the notifications of our own commits */
     const uint64_t due_ms = MIN(MIN(late_ms, retry_ms), MIN(reply_ms, write_ms));
-    return MIN(MIN(due_ms, receipt_ms), MIN(tokens_ms, expiry_ms));
+    return MIN(due_ms, MIN(tokens_ms, expiry_ms));
 }
 
 size_t local_node_unsynced(const struct local_node *node)

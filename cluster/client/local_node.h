@@ -81,8 +81,6 @@ bool local_node_has_saved_entries(const struct local_node *node);
 /* Resets the checks as a restart with the downtime @paused_ms does. After a pause of more than
  * LOCAL_PAUSE_MS, call it before the next proposal or step. */
 void local_node_resume(struct local_node *node, uint64_t paused_ms);
-/* Records that the agent was unreachable until the last update. Call it before the next step. */
-void local_node_mark_unreachable(struct local_node *node);
 
 /* Reports the wall clock at @now_ms. Call it before each step. */
 void local_node_set_wall_clock(struct local_node *node, int64_t wall_ms, uint64_t now_ms);

@@ -7,7 +7,6 @@
  *     local_requests.c  proposals: applies, reverts and answers them
  *     local_catalog.c   the connection and the catalog's records
  *     local_exchange.c  compares entries and sends commands
- *     local_receipt.c   asks whether an outage has delayed a catalog deregistration
  *     local_tokens.c    reports stored tokens that are no longer valid
  *     local_undo.c      retains deregistered records, and restores them after an undo
  *
@@ -78,13 +77,6 @@ struct local_tokens {
     bool has_first_denial; /* the round has a denial that the next one must confirm */
 };
 
-/* The progress of local_receipt.c. Each index is that of an update, or 0. */
-struct local_receipt {
-    uint64_t due_index;  /* its receipt has not been sent */
-    uint64_t sent_index; /* its receipt is in flight */
-    bool is_abandoned;   /* the connection has ended since the last step */
-};
-
 struct local_node {
     struct local_node_options options;
     struct reg_reader *reader;
@@ -124,9 +116,7 @@ struct local_node {
     struct list unwritten; /* they also wait for a write */
     struct list delayed;   /* they also wait for their backoff */
     uint64_t delayed_until_ms;
-    struct list unverified; /* they also wait for the response to a receipt */
     struct local_call call;
-    struct local_receipt receipt;
     struct local_tokens tokens;
 };
 
@@ -181,10 +171,6 @@ void local_records_restore_period(struct local_node *node, const struct local_en
 void local_records_restore_checks(struct local_node *node, const struct local_entry *service);
 /* Sets whether lookups show the remote record of a service in place of the local one. */
 void local_records_set_rejected(struct local_node *node, struct local_entry *entry, bool rejected);
-/* Omits @entry from lookups, while its deregistration may still prove not to be final. */
-void local_records_hide(struct local_node *node, struct local_entry *entry);
-/* Returns all such entries to the lookups, and commits. */
-void local_records_show_hidden(struct local_node *node);
 /* Returns true if the cache has a record for @key that was registered through the catalog. */
 bool local_records_is_foreign(struct local_node *node, struct local_key key);
 /* Makes the cache's local records equal to the entries, and commits. */
@@ -220,15 +206,6 @@ bool local_catalog_is_usable(const struct local_node *node);
 void local_catalog_expect_late(struct local_node *node, struct local_entry *entry, bool is_status);
 /* Ends the period for late commands when it is over. Returns that time, or UINT64_MAX. */
 uint64_t local_catalog_step(struct local_node *node);
-
-/* ---- local_receipt.c ---- */
-
-/* Call it for each update of the node, before the view gets its index. */
-void local_receipt_on_update(struct local_node *node, const struct reg_update *update);
-/* Sends the receipt that is due. Returns the time of the next attempt, or UINT64_MAX. */
-uint64_t local_receipt_step(struct local_node *node);
-/* Treats all updates as delayed. Call it when the connection has ended. */
-void local_receipt_abandon(struct local_node *node);
 
 /* ---- local_undo.c ---- */
 

@@ -49,7 +49,6 @@ void local_records_set_rejected(struct local_node *node, struct local_entry *ent
                                rejected ? &accepted : NULL);
         entry->rejected = rejected;
     }
-    entry->hidden = entry->hidden && rejected && !entry->logged;
 }
 
 /* Applies @command to the cache, and frees it. */
@@ -185,27 +184,6 @@ static void records_update_cache(struct local_node *node, struct local_entry *en
         records_adopt_indexes(node, entry);
     }
     records_note_adoption(node, entry);
-}
-
-void local_records_hide(struct local_node *node, struct local_entry *entry)
-{
-    if (!entry->rejected) {
-        local_records_set_rejected(node, entry, true);
-        records_note_adoption(node, entry);
-        entry->hidden = true;
-    }
-}
-
-void local_records_show_hidden(struct local_node *node)
-{
-    for (struct list *at = node->table.entries.next; at != &node->table.entries; at = at->next) {
-        struct local_entry *entry = container_of(at, struct local_entry, link);
-        if (entry->hidden) {
-            local_records_set_rejected(node, entry, false);
-            records_note_adoption(node, entry);
-        }
-    }
-    reg_commit(node->options.store);
 }
 
 void local_records_replace(struct local_node *node, struct local_entry *entry, struct slice record)

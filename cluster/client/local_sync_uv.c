@@ -16,9 +16,6 @@
 
 /* After a crash, the downtime seems longer by up to this time. A pause seems shorter by as much. */
 enum { TOUCH_INTERVAL_MS = 2000 };
-/* If the timer is late by STALL_MS, the updates of the next BACKLOG_MS may have waited in the
- * socket while the agent was unreachable. */
-enum { STALL_MS = 3000, BACKLOG_MS = 1000 };
 /* Bytes of renewals that wait for the loop. Further ones are lost, so an earlier deadline stays. */
 enum { RENEWALS_MAX = 1024 * 1024 };
 
@@ -32,7 +29,6 @@ struct local_sync {
     uint64_t timer_due_ms; /* by clock_boot_ms(), which includes a suspension; 0: not set */
     uint64_t touch_due_ms;
     uint32_t failure_timeout_ms;
-    uint64_t backlog_until_ms; /* by clock_boot_ms(); see BACKLOG_MS */
     bool stopping;
     uv_work_t touch; /* it reads only the path of the file */
     bool touching;
@@ -138,20 +134,12 @@ static void local_sync_start_write(struct local_sync *sync, uint64_t now_ms)
 
 /* ---- the loop ---- */
 
-static void local_sync_detect_stall(struct local_sync *sync, uint64_t boot_ms)
-{
-    if (sync->timer_due_ms != 0 && boot_ms > sync->timer_due_ms + STALL_MS) {
-        sync->backlog_until_ms = boot_ms + BACKLOG_MS;
-    }
-}
-
 /* Resets outdated checks if the timer is long overdue. Returns clock_boot_ms(). */
 static uint64_t local_sync_detect_pause(struct local_sync *sync)
 {
     const uint64_t boot_ms = clock_boot_ms();
     const uint32_t tolerated_ms =
         sync->failure_timeout_ms > LOCAL_PAUSE_MS ? sync->failure_timeout_ms : LOCAL_PAUSE_MS;
-    local_sync_detect_stall(sync, boot_ms);
     if (sync->timer_due_ms != 0 && boot_ms > sync->timer_due_ms + tolerated_ms) {
         local_node_resume(sync->node, boot_ms - sync->timer_due_ms);
         sync->timer_due_ms = 0;
@@ -404,12 +392,7 @@ void local_sync_connect(struct local_sync *sync, const struct agent_welcome *wel
 
 void local_sync_on_update(struct local_sync *sync, const struct reg_update *update)
 {
-    const uint64_t boot_ms = clock_boot_ms();
-    local_sync_detect_stall(sync, boot_ms);
     local_node_on_update(sync->node, update);
-    if (boot_ms < sync->backlog_until_ms) {
-        local_node_mark_unreachable(sync->node);
-    }
     local_sync_step(sync); /* at once, because the next frame may release a consistent read */
 }
 

@@ -151,8 +151,6 @@ static int agent_call_start(struct pending_call *call, const struct agent_call *
             return agent_call_coordinates(call);
         case AGENT_CALL_CHECK_TOKENS:
             return agent_call_check_tokens(call, request->body);
-        case AGENT_CALL_RECEIPT:
-            return agent_receipts_on_call(call, request->body);
         default:
             return E_UNSUPPORTED;
     }

@@ -124,9 +124,6 @@ static void agent_conn_send_update(void *owner, struct slice payload)
 {
     struct agent_conn *agent = owner;
     metrics_count(agent->listener->metrics.update_bytes, payload.len);
-    if (agent->state == CONN_ADMITTED) {
-        agent_receipts_on_update(agent, payload);
-    }
     agent_conn_send_bytes(agent, AGENT_UPDATE, payload);
 }
 

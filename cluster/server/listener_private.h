@@ -47,13 +47,6 @@ struct agent_calls {
     size_t bytes;
 };
 
-/* The updates that await an AGENT_CALL_RECEIPT. */
-struct agent_receipts {
-    uint64_t awaited_index; /* of the newest one; 0: there is none */
-    uint64_t since_ms;      /* awake time at which the oldest one was sent */
-    int64_t losses;         /* cluster_conn_losses() at that time */
-};
-
 struct agent_conn {
     uint8_t ticket[AGENT_TICKET]; /* first, so that a ticket is a key of the search tree */
     struct agent_listener *listener;
@@ -75,7 +68,6 @@ struct agent_conn {
     struct member *member;
     struct subscriber *subscriber;
     struct agent_calls calls;
-    struct agent_receipts receipts;
     VECTOR(struct tunnel_socket) tunnels; /* of a control connection; includes closed tunnels */
 };
 
@@ -214,13 +206,6 @@ int agent_proposals_add(struct pending_call *call, struct slice body);
 bool agent_proposals_withdraw(struct proposal_batch *batch);
 /* Frees the batch of @call, if it has one. */
 void agent_proposals_free(struct pending_call *call);
-
-/* ---- agent_receipts.c ---- */
-
-/* Call it before each AGENT_UPDATE is sent. */
-void agent_receipts_on_update(struct agent_conn *agent, struct slice payload);
-/* Finishes an AGENT_CALL_RECEIPT, or returns E_PROTO. */
-int agent_receipts_on_call(struct pending_call *call, struct slice body);
 
 /* ---- agent_problems.c ---- */
 

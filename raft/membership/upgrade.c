@@ -86,7 +86,8 @@ static uint8_t upgrade_common_version(const struct repl *repl)
 uint8_t upgrade_entry_version(const struct repl *repl)
 {
     const uint8_t active = reg_feature_version(repl->options.store);
-    return MAX(active != 0 ? active : upgrade_common_version(repl), repl->upgrade.recorded);
+    const uint8_t version = active != 0 ? active : upgrade_common_version(repl);
+    return MAX(version, repl->upgrade.recorded);
 }
 
 int upgrade_record(struct repl *repl, uint8_t version, struct errmsg *e)
