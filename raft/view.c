@@ -113,8 +113,7 @@ static void view_fill_hello(struct reg_server *server, const struct wire_hello *
     view_copy_text(server->host, sizeof server->host, hello->host);
     view_copy_text(server->datacenter, sizeof server->datacenter, hello->datacenter);
     view_copy_text(server->version, sizeof server->version, hello->version);
-    view_copy_text(server->release, sizeof server->release,
-                   hello->release[0] != '\0' ? hello->release : ROLLCALL_FIRST_VERSION);
+    view_copy_text(server->release, sizeof server->release, hello->release);
     server->feature_version = hello->rules;
     server->port = hello->port;
     server->serf_port = hello->serf_port;

@@ -144,7 +144,6 @@ static uint64_t keyring_sync_compare(struct repl *repl)
     unsigned n_identical = 0; /* the other voters that are known to have the same keys */
     for (unsigned i = 0; i < votes.n_voters; i++) {
         const struct keyring_peer *state = keyring_sync_find(repl, voters[i]);
-        const struct peer *peer = peers_find(repl->peers, voters[i]);
         if (voters[i] == repl->options.id) {
             votes.is_voter = true;
             n_equal++;

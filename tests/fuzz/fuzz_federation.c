@@ -29,7 +29,7 @@ static void read_membership(struct slice bytes)
         directory_hear(&directory, member, &status, 1);
         (void)directory_forget(&directory, rd_bytes(&in));
     }
-    (void)directory_decode(&directory, bytes);
+    directory_decode(&directory, bytes);
     directory_sweep(&directory);
     directory_choose_targets(&directory);
     assert(directory_datacenters(&directory, datacenters) <= directory.members.len);
@@ -65,7 +65,7 @@ static void read_acl_response(struct test_store *store, struct slice bytes)
     int rc = acl_diff_plan(store->rd, bytes, 0, 0, &plan);
     if (rc == 0) {
         const struct federation_settings settings = {.primary_datacenter = "dc1"};
-        rc = acl_adoption_plan(store->rd, &settings, FEATURE_VERSION, &plan, NULL);
+        rc = acl_adoption_plan(store->rd, &settings, &plan, NULL);
     }
     reg_read_end(store->rd);
     for (struct rd in = rd_of(buf_slice(&plan.commands)); rc == 0 && rd_left(&in) > 0;) {

@@ -28,7 +28,7 @@ def test_earlier_data_format_opens_and_accepts_writes(disk_path, server, archive
     releases.unpack(archive, data_dir)
     node = server(config={"data_dir": str(data_dir)})
     assert_has_archived_data(node)
-    assert node.get(releases.STATUS)["RollbackPossible"] == ("format-3" in archive.name)
+    assert node.logged("Converted the data", "rejected_commands=0")
     releases.finalize(node)
     node.put("/v1/kv/new", b"1")
     node.kill()

@@ -5,93 +5,75 @@ import re
 import pytest
 
 from tests.support import releases
-from tests.support.harness import Cluster, until
+from tests.support.harness import until
 from tests.system.storage import archives
+from tests.system.storage.archived_servers import (
+    VERSION_OF_PROGRAM,
+    assert_responses,
+    assert_tokens_apply,
+    assert_whole,
+    convert,
+    create_node,
+    create_servers,
+    digests,
+    move_data_away,
+    start_all,
+)
 
-pytestmark = pytest.mark.ci
+pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("network")]
 
 RELEASES = list(archives.FEATURE_VERSIONS)
-OMITTED_VALUES = ("", "<hidden>")  # the first release returned them in place of a missing field
-VERSION_OF_PROGRAM = r"\S+\.NodeMeta\.consul-version:"
 ROUTE_INDEXES = r"/v1/routes\[\d+\]\.(Create|Modify)Index:"  # a restore merges the routes again
 
 
-def differences(old, new, path):
-    """Return the places at which new lacks a value of old. It may have further fields."""
-    if isinstance(old, dict) and isinstance(new, dict):
-        pairs = [(f"{path}.{name}", value, new.get(name)) for name, value in old.items()]
-    elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
-        pairs = [(f"{path}[{i}]", value, new[i]) for i, value in enumerate(old)]
-    else:
-        is_equal = old == new or (new is None and old in OMITTED_VALUES)
-        return [] if is_equal else [f"{path}: {old!r:.200} became {new!r:.200}"]
-    return [each for where, a, b in pairs for each in differences(a, b, where)]
+def last_entry(node):
+    index, term = re.search(r"Last log entry +(\d+), term (\d+)", convert(node, "-dry-run")).groups()
+    return int(term), int(index)
 
 
-def stored_part(path, response):
-    if path == "/v1/acl/policies":  # each release has its own built-in policies
-        return [policy for policy in response if not policy["ID"].startswith("00000000-")]
-    return response
-
-
-def assert_responses(node, responses, derived=VERSION_OF_PROGRAM):
-    """derived matches the fields that the program computes, instead of storing them."""
-    found = [
-        difference
-        for path, old in responses.items()
-        for difference in differences(
-            stored_part(path, old), stored_part(path, node.get(path)), path
-        )
-        if not re.match(derived, difference)
-    ]
-    assert not found, "\n".join(found)
-
-
-def assert_tokens_apply(node):
-    def status(key, token):
-        return node.request("GET", f"/v1/kv/app/{key}", token=token).status
-
-    assert status("public/color", archives.READER) == 200
-    assert status("private/password", archives.READER) == 403
-    assert status("public/color", archives.REVOKED) == 403
-
-
-def assert_whole(servers, responses):
-    for node in servers:
-        assert_responses(node, responses["servers"] | responses["history"])
-        assert_tokens_apply(node)
-        assert node.request("GET", f"/v1/kv/{archives.DELETED}?keys").status == 404
-
-
-def create_node(server, name, size, directory):
-    version = max(archives.FEATURE_VERSIONS.values())
-    return server(**archives.node_options(name, size, version, data_dir=str(directory / name)))
-
-
-def start_all(servers):
+def convert_cluster(servers):
+    """Follow the steps that each server prints."""
+    before = [digests(node.data_dir) for node in servers]
     for node in servers:
         node.start(wait=False)
+        assert node.wait_exit() == 1
+        assert node.logged("rollcall operator convert", str(node.data_dir))
+    newest = max(servers, key=last_entry)
+    assert newest.name != "s3", "the archive's third server has missed writes"
+    assert "-yes" in convert(newest, status=1)
+    assert [digests(node.data_dir) for node in servers] == before
+    assert "Conversion complete" in convert(newest, "-yes")
+    assert "needs no conversion" in convert(newest, "-yes")
     for node in servers:
-        node.wait_ready()
+        if node is not newest:
+            move_data_away(node)
 
 
-@pytest.mark.usefixtures("network")
 @pytest.mark.parametrize("ending", ["stopped", "killed"])
 @pytest.mark.parametrize("kind", ["single", "cluster"])
 @pytest.mark.parametrize("release", RELEASES)
 def test_data_directories(disk_path, server, release, kind, ending):
-    directory, responses = archives.unpack(release, f"{kind}-{ending}", disk_path / release)
-    size = 1 if kind == "single" else 3
-    servers = Cluster(create_node(server, f"s{n + 1}", size, directory) for n in range(size))
+    scenario = f"{kind}-{ending}"
+    servers, directory, responses = create_servers(server, release, scenario, disk_path / release)
+    is_old = archives.FEATURE_VERSIONS[release] < releases.PREVIOUS_VERSION
+    before = {node.name: digests(node.data_dir) for node in servers}
+    if is_old and kind == "cluster":
+        convert_cluster(servers)
     start_all(servers)
     assert_whole(servers, responses)
+    originals = list(directory.glob("*/before-conversion"))
+    assert len(originals) == is_old
+    for original in originals:
+        files = before[original.parent.name].items()
+        assert digests(original) == {k: v for k, v in files if k.startswith(("raft/", "state/"))}
     if "agent" in responses:
-        agent = create_node(server, "agent", size, directory)
+        agent = create_node(server, "agent", len(servers), directory)
         agent.start()
         assert_responses(agent, responses["agent"])
         until("the agent's instance", lambda: servers[0].get("/v1/catalog/service/cache"))
         agent.kill()
 
+    until("all voters", lambda: len(servers[0].get("/v1/status/peers")) == len(servers))
     releases.finalize(servers[0])
     for node in servers:
         node.kill()
@@ -99,7 +81,6 @@ def test_data_directories(disk_path, server, release, kind, ending):
     assert_whole(servers, responses)
 
 
-@pytest.mark.usefixtures("network")
 @pytest.mark.parametrize("release", RELEASES)
 def test_snapshot(disk_path, server, release):
     directory, responses = archives.unpack(release, "single-stopped", disk_path / release)

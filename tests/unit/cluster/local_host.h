@@ -58,8 +58,6 @@ struct host {
     struct buf call;
     bool executed;
     struct buf response;
-    server_link_done_fn *receipt_done; /* NULL: no receipt is in flight */
-    bool delays_updates;               /* the response to receipts */
 };
 
 /* ---- the server ---- */
@@ -289,24 +287,9 @@ static inline void host_end_call(struct host *host, int status)
     buf_fini(&host->response);
 }
 
-/* Ends the receipt in flight with @status. */
-static inline void host_end_receipt(struct host *host, int status)
-{
-    server_link_done_fn *done = host->receipt_done;
-    const char was_delayed = host->delays_updates ? 1 : 0;
-    host->receipt_done = NULL;
-    if (done != NULL) {
-        done(host->node, status, slice_of(&was_delayed, 1));
-    }
-}
-
-/* Delivers the responses to the calls in flight, after the updates that cover them. */
+/* Delivers the response to the call in flight, after the updates that cover it. */
 static inline void host_respond(struct host *host)
 {
-    if (host->receipt_done != NULL) {
-        host_end_receipt(host, 0);
-        host_step(host);
-    }
     if (host->done != NULL) {
         host_execute(host);
         host_update(host);
@@ -323,11 +306,6 @@ static inline int host_on_call(struct server_link *link,
 {
     struct host *host = container_of(link, struct host, link);
     assert_true(host->connected);
-    if (kind == AGENT_CALL_RECEIPT) {
-        assert_true(host->receipt_done == NULL);
-        host->receipt_done = done;
-        return 0;
-    }
     assert_int_equal(kind, AGENT_CALL_PROPOSE);
     assert_true(host->done == NULL);
     host->done = done;
@@ -359,7 +337,6 @@ static inline void host_connect(struct host *host)
 static inline void host_disconnect(struct host *host)
 {
     host_end_call(host, E_UNKNOWN);
-    host_end_receipt(host, E_UNKNOWN);
     host->connected = false;
     reg_export_fini(&host->export);
     reg_cache_set_connected(host->cache.reg, false);
@@ -416,8 +393,7 @@ static inline void host_run(struct host *host)
 {
     host_update(host);
     host_step(host);
-    for (int rounds = 0;
-         host->disk != DISK_IDLE || host->done != NULL || host->receipt_done != NULL; rounds++) {
+    for (int rounds = 0; host->disk != DISK_IDLE || host->done != NULL; rounds++) {
         assert_true(rounds < 1000);
         host_flush(host);
         host_respond(host);

@@ -105,9 +105,9 @@ static void the_messages_of_a_server_survive_encoding(void **state)
     (void)state;
     struct buf payload = BUF_INIT;
     agent_status_encode(&payload, &status);
-    assert_codec(&payload, recode_status);
+    assert_round_trip(&payload, recode_status);
     struct agent_status patient = status;
-    patient.feature_version = FEATURE_FAILURE_TIMEOUT;
+    patient.feature_version = FEATURE_VERSION;
     patient.failure_timeout_ms = 27000;
     agent_status_encode(&payload, &patient);
     assert_round_trip(&payload, recode_status);

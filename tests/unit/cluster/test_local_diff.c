@@ -17,7 +17,6 @@ enum {
     STATUS_PENDING = 1 << 4,
     LATE_DEFINITION = 1 << 5,
     LATE_STATUS = 1 << 6,
-    LATE_SERVICE = 1 << 7,
     OTHER_CLUSTER = 1 << 8,
     OTHER_NODE = 1 << 9,
     RESTORED = 1 << 10,
@@ -30,7 +29,6 @@ enum {
     FROM_CATALOG = 1 << 17,
     FROM_FILE = 1 << 18,
     FROM_SYSTEM = 1 << 19,
-    UNSEEN = 1 << 20, /* the record was missing when the agent connected */
     MARKED = 1 << 21,
     MARKED_EARLIER = 1 << 22
 };
@@ -53,18 +51,14 @@ static const struct row {
     {"a snapshot was restored", BOTH, NOT_REMOTE | RESTORED, LOCAL_REGISTER},
     {"the server is behind", BOTH, NOT_REMOTE | SERVER_BEHIND, LOCAL_REGISTER},
     {"equal after a lost write", BOTH, SERVER_BEHIND, LOCAL_REGISTER},
-    {"a lost write", BOTH, NOT_REMOTE | UNSEEN, LOCAL_REGISTER},
-    {"a lost write after a deregistration", BOTH, NOT_REMOTE | UNSEEN | MARKED_EARLIER,
-     LOCAL_REGISTER},
-    {"marked", BOTH, NOT_REMOTE | UNSEEN | MARKED | OTHER_NODE | LATE_DEFINITION, LOCAL_FORGET},
+    {"a lost write, or the catalog API", BOTH, NOT_REMOTE, LOCAL_REGISTER},
+    {"a lost write after a deregistration", BOTH, NOT_REMOTE | MARKED_EARLIER, LOCAL_REGISTER},
+    {"marked", BOTH, NOT_REMOTE | MARKED | OTHER_NODE | LATE_DEFINITION, LOCAL_FORGET},
     {"marked in another cluster", BOTH, NOT_REMOTE | MARKED | OTHER_CLUSTER, LOCAL_REGISTER},
     {"marked and registered again", BOTH, NOT_REMOTE | MARKED | PENDING, LOCAL_REGISTER},
-    {"deregistered remotely", BOTH, NOT_REMOTE, LOCAL_FORGET},
-    {"deregistered remotely during a result", CHECKS, NOT_REMOTE | STATUS_PENDING | LATE_STATUS,
+    {"marked during a result", CHECKS, NOT_REMOTE | MARKED | STATUS_PENDING | LATE_STATUS,
      LOCAL_FORGET},
-    {"deregistered remotely and registered again", BOTH, NOT_REMOTE | PENDING, LOCAL_REGISTER},
     {"a late deregistration", BOTH, NOT_REMOTE | LATE_DEFINITION, LOCAL_REGISTER},
-    {"a late deregistration of the service", CHECKS, NOT_REMOTE | LATE_SERVICE, LOCAL_REGISTER},
     {"left over from the API", BOTH, NOT_LOCAL, LOCAL_DEREGISTER},
     {"left over from a file", BOTH, NOT_LOCAL | FROM_FILE, LOCAL_DEREGISTER},
     {"owned by the catalog", BOTH, NOT_LOCAL | FROM_CATALOG, LOCAL_NONE},
@@ -137,12 +131,11 @@ static enum local_action decide(const struct row *row, enum local_kind kind)
     } else {
         encode_checks(row, &local, &remote);
     }
-    struct local_entry service = {.late_definition = has(row, LATE_SERVICE)};
+    struct local_entry service = {.key.kind = LOCAL_SERVICE};
     const struct local_entry entry = {.key.kind = kind,
                                       .record = {local.p, has(row, NOT_LOCAL) ? 0 : local.len},
                                       .remote = {remote.p, has(row, NOT_REMOTE) ? 0 : remote.len},
                                       .pending = has(row, PENDING),
-                                      .seen_removed = !has(row, UNSEEN),
                                       .status_pending = has(row, STATUS_PENDING),
                                       .late_definition = has(row, LATE_DEFINITION),
                                       .late_status = has(row, LATE_STATUS),

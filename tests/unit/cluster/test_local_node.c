@@ -275,90 +275,25 @@ static void a_change_costs_the_same_with_many_entries(void **state)
     assert_in_range(host.file.len - size, 1, 2000);
 }
 
-static void without_marks_only_an_observed_removal_deletes(void **state)
+static void an_instance_returns_after_the_catalog_api_has_deleted_it(void **state)
 {
     (void)state;
     register_service("a", 1);
-    register_service("b", 1);
-    catalog_remove(&catalog, host.name, "a");
-    host_run(&host);
-    host_disconnect(&host);
-    catalog_remove(&catalog, host.name, "b");
-    host_connect(&host);
-    host_run(&host);
-    assert_int_equal(host_port(&host, &host.cache, "a"), 0);
-    assert_int_equal(host_port(&host, &catalog.store, "b"), 1);
-}
-
-static void set_node_health(const char *status)
-{
-    struct buf command = BUF_INIT;
-    reg_command_check_status(&command,
-                             &(struct reg_check_status){.node = slice_str(host.name),
-                                                        .check_id = SLICE_LIT(REG_SERF_HEALTH),
-                                                        .status = slice_str(status)});
-    assert_int_equal(catalog_apply(&catalog, &command).status, 0);
-}
-
-static void the_catalog_api_is_not_final_for_a_failed_node_that_is_still_connected(void **state)
-{
-    (void)state;
-    register_service("a", 1);
-    set_node_health("critical");
-    catalog_deregister(&host, "a", false);
-    host_run(&host);
-    set_node_health("passing");
-    host_run(&host);
-    assert_int_equal(host_port(&host, &catalog.store, "a"), 1);
-    assert_int_equal(host_status(&host, &catalog.store, "a"), REG_CRITICAL);
-
-    catalog_deregister(&host, "a", false);
-    host_run(&host);
-    assert_int_equal(host_port(&host, &host.cache, "a"), 0);
-}
-
-static void the_catalog_api_is_final_only_after_a_prompt_receipt(void **state)
-{
-    (void)state;
-    enum { DELAYED, DISCONNECTED, PROMPT };
-    register_service("a", 1);
-    for (int outcome = DELAYED; outcome <= PROMPT; outcome++) {
-        catalog_deregister(&host, "a", false);
-        host_update(&host);
-        assert_int_equal(host_port(&host, &host.cache, "a"), 1);
-        assert_true(host.done == NULL);
-        host.delays_updates = outcome == DELAYED;
-        if (outcome == DISCONNECTED) {
+    for (int is_connected = 0; is_connected <= 1; is_connected++) {
+        if (!is_connected) {
             host_disconnect(&host);
-            host_connect(&host);
         }
+        catalog_deregister(&host, "a", false);
+        assert_int_equal(host_port(&host, &catalog.store, "a"), 0);
+        host_connect(&host);
         host_run(&host);
-        assert_int_equal(host_port(&host, &catalog.store, "a"), outcome != PROMPT);
-        assert_int_equal(host_port(&host, &host.cache, "a"), outcome != PROMPT);
+        assert_int_equal(host_port(&host, &catalog.store, "a"), 1);
+        assert_int_equal(host_status(&host, &catalog.store, "a"), REG_CRITICAL);
     }
-}
-
-static bool is_in_lookups(const char *id)
-{
-    struct reg_service service;
-    reg_read_begin(host.cache.rd);
-    const bool is_listed =
-        reg_service_find(host.cache.rd, slice_str(host.name), slice_str(id), &service) &&
-        cache_lookup_instance(host.cache.rd, &service);
-    reg_read_end(host.cache.rd);
-    return is_listed;
-}
-
-static void lookups_get_an_instance_again_if_its_receipt_is_lost(void **state)
-{
-    (void)state;
-    register_service("a", 1);
-    catalog_deregister(&host, "a", false);
-    host_update(&host);
-    assert_false(is_in_lookups("a"));
-    host_disconnect(&host);
-    host_step(&host);
-    assert_true(is_in_lookups("a"));
+    catalog_deregister(&host, "a", true);
+    host_run(&host);
+    assert_int_equal(host_port(&host, &catalog.store, "a"), 0);
+    assert_int_equal(host_port(&host, &host.cache, "a"), 0);
 }
 
 #define MAINTENANCE "_service_maintenance:a"
@@ -415,36 +350,6 @@ static void retained_maintenance_cannot_be_removed(void **state)
         &(struct reg_deregister){.node = SLICE_LIT("one"), .check_id = SLICE_LIT(MAINTENANCE)});
     propose("");
     assert_int_equal(finish(), E_CONN);
-}
-
-static void a_registration_does_not_return_a_check_that_awaits_its_receipt(void **state)
-{
-    (void)state;
-    struct buf command = BUF_INIT;
-    register_service("a", 1);
-    const struct reg_txn_op op = {.kind = REG_TXN_CHECK,
-                                  .verb = REG_TXN_DELETE,
-                                  .check = {.node = slice_str(host.name),
-                                            .check_id = SLICE_LIT("a"),
-                                            .origin = REG_ORIGIN_CATALOG}};
-    reg_command_txn(&command, &(struct reg_txn){.ops = &op, .n = 1});
-    assert_true(catalog_apply(&catalog, &command).ok);
-    host_update(&host);
-    assert_true(host.receipt_done != NULL);
-    const struct reg_register without_checks = {.flags = REG_REG_SERVICE,
-                                                .node.name = slice_str(host.name),
-                                                .service = {.id = SLICE_LIT("a"),
-                                                            .name = SLICE_LIT("web"),
-                                                            .port = 2,
-                                                            .weight_passing = 1,
-                                                            .origin = REG_ORIGIN_AGENT}};
-    reg_command_register(&proposal.cmd, &without_checks);
-    propose("");
-    host_flush(&host);
-    host_execute(&host);
-    assert_int_equal(host_port(&host, &catalog.store, "a"), 2);
-    assert_int_equal(finish(), 0);
-    assert_int_equal(host_status(&host, &catalog.store, "a"), REG_STATUS_OTHER);
 }
 
 static void a_full_disk_separates_a_deregistration_from_a_registration(void **state)
@@ -572,13 +477,9 @@ int main(void)
         TEST(a_status_does_not_wait_for_a_disk_that_hangs),
         TEST(commands_for_other_nodes_and_tables_are_refused),
         TEST(the_local_state_has_a_limit),
-        TEST(without_marks_only_an_observed_removal_deletes),
-        TEST(the_catalog_api_is_not_final_for_a_failed_node_that_is_still_connected),
-        TEST(the_catalog_api_is_final_only_after_a_prompt_receipt),
-        TEST(lookups_get_an_instance_again_if_its_receipt_is_lost),
+        TEST(an_instance_returns_after_the_catalog_api_has_deleted_it),
         TEST(an_instance_keeps_its_maintenance_if_its_deregistration_is_not_applied),
         TEST(retained_maintenance_cannot_be_removed),
-        TEST(a_registration_does_not_return_a_check_that_awaits_its_receipt),
         TEST(a_full_disk_separates_a_deregistration_from_a_registration),
         TEST(a_deregistered_definition_is_kept_for_a_day),
         TEST(an_outage_does_not_shorten_the_undo_period),

@@ -191,7 +191,6 @@ static struct wire_hello some_hello(void)
     h.sole = true;
     h.stream_index = 1234567890123;
     strcpy(h.shared, "domain=consul.\n");
-    h.resumes = true;
     h.copy_id = 0xfedcba9876543210;
     h.copy_at = 1u << 31;
     return h;
@@ -214,7 +213,6 @@ static void assert_hello_equal(const struct wire_hello *a, const struct wire_hel
     assert_string_equal(a->version, b->version);
     assert_int_equal(a->expect, b->expect);
     assert_int_equal(a->non_voter, b->non_voter);
-    assert_int_equal(a->resumes, b->resumes);
     assert_true(a->copy_id == b->copy_id && a->copy_at == b->copy_at);
     assert_int_equal(a->rules, b->rules);
     assert_int_equal(a->sole, b->sole);
@@ -233,15 +231,14 @@ static void a_hello_comes_back_and_every_part_of_it_is_refused(void **state)
     assert_true(b.len <= FRAME_FIRST_MAX);
     assert_int_equal(decode_hello(buf_slice(&b), &got), 0);
     assert_hello_equal(&got, &h);
-    /* Older versions end before the release, the rules, the copy, the settings or the nonce. */
-    const size_t without_release = b.len - strlen(h.release) - 4;
-    const size_t without_rules = without_release - 1;
-    const size_t without_copy = without_rules - 2 * sizeof(uint64_t);
-    const size_t without_shared = without_copy - strlen(h.shared) - 4;
+    /* A message that ends after the identity and before the version is below the floor. */
+    const size_t with_version = b.len - strlen(h.release) - 4;
+    const size_t with_identity =
+        with_version - 1 - 2 * sizeof(uint64_t) - strlen(h.shared) - 4 - KEYRING_NONCE;
     for (size_t n = 0; n < b.len; n++) {
-        bool older = n == without_release || n == without_rules || n == without_copy ||
-                     n == without_shared || n == without_shared - KEYRING_NONCE;
-        assert_int_equal(decode_hello(slice_of(b.p, n), &got), older ? 0 : E_PROTO);
+        const bool is_below_floor = n >= with_identity && n < with_version;
+        assert_int_equal(decode_hello(slice_of(b.p, n), &got), is_below_floor ? 0 : E_PROTO);
+        assert_true(!is_below_floor || got.rules == 0);
     }
     buf_add_str(&b, "what a later version says more");
     assert_int_equal(decode_hello(buf_slice(&b), &got), 0);
@@ -251,7 +248,6 @@ static void a_hello_comes_back_and_every_part_of_it_is_refused(void **state)
     buf_fini(&b);
 }
 
-/* Up to 6 the number is in the flags, which is all that older versions read. */
 static void a_hello_announces_every_cluster_feature_version(void **state)
 {
     (void)state;
@@ -262,10 +258,6 @@ static void a_hello_announces_every_cluster_feature_version(void **state)
         wire_hello_encode(&b, &h);
         assert_int_equal(decode_hello(buf_slice(&b), &got), 0);
         assert_hello_equal(&got, &h);
-        if (rules > 6) {
-            assert_int_equal(decode_hello(slice_of(b.p, b.len - 1), &got), 0);
-            assert_int_equal(got.rules, 6);
-        }
         buf_fini(&b);
     }
 }
@@ -385,10 +377,9 @@ static void a_status_comes_back_and_every_part_of_it_is_refused(void **state)
     }
 }
 
-static void the_erasure_progress_of_a_status_is_optional(void **state)
+static void a_status_has_the_erasure_progress(void **state)
 {
     (void)state;
-    enum { ERASURE_SIZE = 9 };
     struct wire_status sent = some_status(1);
     struct wire_status got;
     struct buf b = BUF_INIT;
@@ -397,8 +388,6 @@ static void the_erasure_progress_of_a_status_is_optional(void **state)
     assert_int_equal(decode_status(buf_slice(&b), &got), 0);
     assert_int_equal(got.erasure.erased_index, 4711);
     assert_int_equal(got.erasure.state, REG_ERASURE_NO_SPACE);
-    assert_int_equal(decode_status(slice_of(b.p, b.len - ERASURE_SIZE), &got), 0);
-    assert_int_equal(got.erasure.state, REG_ERASURE_UNSUPPORTED);
     buf_fini(&b);
 }
 
@@ -436,7 +425,7 @@ int main(void)
         cmocka_unit_test(the_largest_hello_opens_a_connection),
         cmocka_unit_test(a_text_that_is_too_long_or_holds_a_nul_is_refused),
         cmocka_unit_test(a_status_comes_back_and_every_part_of_it_is_refused),
-        cmocka_unit_test(the_erasure_progress_of_a_status_is_optional),
+        cmocka_unit_test(a_status_has_the_erasure_progress),
         cmocka_unit_test(a_status_with_too_many_servers_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -209,10 +209,10 @@ static void test_a_report_does_not_change_the_address_of_a_live_server(void **st
 static void restart(void)
 {
     struct buf stored = BUF_INIT;
-    directory_encode(&directory, true, &stored);
+    directory_encode(&directory, &stored);
     directory_fini(&directory);
     directory = (struct directory){.self = hello_of("dc1", "self")};
-    assert_true(directory_decode(&directory, buf_slice(&stored)));
+    directory_decode(&directory, buf_slice(&stored));
     buf_fini(&stored);
 }
 
@@ -287,7 +287,7 @@ static void test_a_claim_waits_for_reports_and_the_own_cluster_takes_precedence(
     directory_hear(&directory, directory_admit(&directory, &duplicate, NULL),
                    &(struct wan_status){.has_leader = true}, 1);
     hear_identity(third, duplicate, true);
-    directory_confirm(&directory, true);
+    directory_confirm(&directory);
     directory_choose_targets(&directory);
     assert_null(directory_target(&directory, "dc2"));
 

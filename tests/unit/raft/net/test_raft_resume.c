@@ -331,21 +331,18 @@ static void reports_and_operator_requests_of_peers_are_refused_after_a_stall(voi
 {
     (void)state;
     static const char zeros[24]; /* empty fields, each with a 4-byte length */
-    const struct slice ttl = slice_of(zeros, 12);
     const struct slice report = slice_of(zeros, 24);
     const struct slice admin = slice_of(zeros, 0); /* If it is read, the result is E_PROTO. */
     repl.status.stalls.step_ms = now_ms - PAUSE_MS;
-    assert_int_equal(call_core(CALL_TTL, ttl), E_NOTLEADER);
     assert_int_equal(call_core(CALL_REPORT, report), E_NOTLEADER);
     assert_int_equal(call_core(CALL_ADMIN, admin), E_NOTLEADER);
     assert_int_equal(call_core(CALL_KEYS, admin), E_NOTLEADER);
     assert_int_equal(probed, 0);
     assert_int_equal(call_core(CALL_RENEW, SLICE_LIT("session")), 0); /* A late one is harmless. */
     record_stall(now_ms - STALL_DRAIN_MS);
-    assert_int_equal(call_core(CALL_TTL, ttl), 0);
     assert_int_equal(call_core(CALL_REPORT, report), 0);
     assert_int_equal(call_core(CALL_ADMIN, admin), E_PROTO);
-    assert_int_equal(probed, 3);
+    assert_int_equal(probed, 2);
 }
 
 static void unknown_calls_are_unsupported(void **state)
