@@ -3,7 +3,7 @@
 import { go } from './place.js';
 import { request, stir, writeBlocked } from './server.js';
 import { ask, button, cancel, closeDialog, datacenterLine, dialog, firstItems, lookupScope, submit, told, typed } from './talk.js';
-import { count, iso, minute, MINUTE, names } from './time.js';
+import { count, minute, MINUTE, names } from './time.js';
 import { draw, html, own } from './view.js';
 
 /** @typedef {{ service: string, ids?: string[], node?: string, held?: boolean }} Aim without ids: the whole service */
@@ -114,10 +114,7 @@ function maintenance({ service, ids, node, held = false }) {
       return;
     }
     const until = !held && me.minutes ? Date.now() + +me.minutes * MINUTE : 0;
-    const put = (/** @type {object} */ end) => request('PUT', 'x/maintenance', { ...body, Reason: me.reason, ...end });
-    const first = await put(until ? { Duration: `${me.minutes}m` } : {});
-    // A server before 0.4.0 rejects the field Duration.
-    const a = first.error?.Message.includes('unknown field "Duration"') ? await put({ Until: iso(until) }) : first;
+    const a = await request('PUT', 'x/maintenance', { ...body, Reason: me.reason, ...(until ? { Duration: `${me.minutes}m` } : {}) });
     const said = `Maintenance ${held ? 'period ended' : 'started'} for ${what}${until ? `, until ${minute(until)}` : ''}.`;
     const undo = async () => {
       const reverse = { ...body, Enable: held, Reason: me.reason, Undo: true, Since: a.undoIndex, Period: a.body?.Period ?? body.Period };

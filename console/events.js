@@ -52,8 +52,7 @@ function statusChange(event) {
   if (event.To === 'passing') return event.From === 'maintenance' ? 'left maintenance' : `${is} passing${event.From ? ' again' : ''}`;
   if (event.To === 'away') return `${is} unreachable${event.Moved ? `, ${count(event.Moved, 'instance')} moved to other servers` : ''}`;
   if (event.To === 'warning') return `${plural ? 'have' : 'has'} a warning`;
-  // The second text is that of an older server.
-  return ['no result yet', 'not run yet'].includes(event.Why) ? `${is} critical` : 'failed';
+  return event.Why === 'no result yet' ? `${is} critical` : 'failed';
 }
 /** Returns the URL of the ACL object that an event names, or ''. The API names it only in the text. @param {string} text */
 function aclUrl(text) {

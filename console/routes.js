@@ -6,7 +6,7 @@ import { age, of, sign, strip } from './signs.js';
 import { describeSplit, splitList, splitOf } from './splits.js';
 import { table } from './table.js';
 import { firstItems, mayBeHidden, typed } from './talk.js';
-import { amount, count, names } from './time.js';
+import { count, names } from './time.js';
 import { html } from './view.js';
 
 const ISSUES_MAX = 10;
@@ -121,8 +121,8 @@ export function routes() {
         more: (r) => `${(r.Methods || []).join(' ')} ${r.Service}`,
       },
       { sort: 'Service', title: 'Service', width: 'w-group', hide: 's', cell: (r) => html`${sign(r.State)} ${owner(r)}` },
-      // Both numbers are those of the service. An older server, for example in another datacenter, sends no Total.
-      { sort: 'Healthy', title: 'Healthy', width: 'w-of', number: true, cell: (r) => (r.Total === undefined ? amount(r.Healthy) : of(r.Healthy, r.Total)) },
+      // Both numbers are those of the service.
+      { sort: 'Healthy', title: 'Healthy', width: 'w-of', number: true, cell: (r) => of(r.Healthy, r.Total) },
       {
         sort: 'Auth',
         title: 'Auth',

@@ -19,7 +19,7 @@ const SERVICES_SHOWN = 10;
  * @typedef {{ service: string, base?: Split, rows: Group[], lookups?: boolean, note: string, step?: 'conflict' | 'force' | 'delete' | 'error', message?: string, busy?: boolean }} Form
  */
 
-/** Returns undefined while loading, and for an older server, which responds with 404. @returns {Split[] | undefined} */
+/** Returns undefined while loading, and after an error. @returns {Split[] | undefined} */
 const allSplits = () => read('routes/splits').data;
 /** @param {string} service */
 const splitKey = (service) => `routes/${service.replace(/[A-Z]/g, (letter) => letter.toLowerCase())}/_split`;

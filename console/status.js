@@ -13,7 +13,7 @@ const SHOWN_PER_CONDITION = 3;
  * @typedef {{ Problems: Problem[], CutConditions: string[], UncheckedServers: string[], FilteredByACLs: boolean }} Status
  */
 
-/** Only the present problems are known. An earlier release, or a token without permission, has none. @returns {Status | undefined} */
+/** Only the present problems are known. A token without permission sees none. @returns {Status | undefined} */
 const status = () => (past() ? undefined : read(STATUS_PATH, { now: true }).data);
 
 export const problemCount = () => status()?.Problems?.length || 0;

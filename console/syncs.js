@@ -15,8 +15,8 @@ const warning = (sync) => html`<p class="cause">${sign('warning', true)} <b>The 
   so the instances on <a href=${to(['node', sync.Node])}>${sync.Node}</a> may not match its pods.${' '}
   ${sentence(sync.Reason.replace(/\.$/, ''))}.${sync.LastHeartbeat && ` Last heartbeat: ${clock(sync.LastHeartbeat)}.`}</p>`;
 
-/** Renders the member OutdatedSyncs of a response. Older servers omit it. @param {Sync[]} [syncs] */
-export function outdatedSyncs(syncs = []) {
+/** Renders the member OutdatedSyncs of a response. @param {Sync[]} syncs */
+export function outdatedSyncs(syncs) {
   const { shown, note } = firstItems('syncs', syncs, SHOWN_MAX, 'outdated sync');
   return syncs.length > 0 && html`<div class="outdated-syncs">${each(shown, (sync) => sync.Cluster, warning)}${note}</div>`;
 }

@@ -53,10 +53,9 @@ function statusRows(status) {
   ];
 }
 
-/** Returns the section of the Servers screen. The status requires operator:read, and a server of 0.1.0 lacks it. */
+/** Returns the section of the Servers screen. The status requires operator:read. */
 export function upgradeSection() {
-  const hasStatus = cluster?.Servers.some((server) => server.Release) || cluster?.UpgradePending;
-  const { data, error } = read(hasStatus ? UPGRADE_PATH : '', { now: true, still: true });
+  const { data, error } = read(UPGRADE_PATH, { now: true, still: true });
   if (!data && !cluster?.UpgradePending) return null;
   return html`<section id="upgrade"><h2>Upgrade</h2>
     ${data && facts(statusRows(data))}${trouble(error)}

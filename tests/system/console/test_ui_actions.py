@@ -90,26 +90,23 @@ def test_maintenance_is_previewed_confirmed_and_undone(ui, browser):
     ui.assert_no_errors()
 
 
-@pytest.mark.parametrize("field", ["Duration", "Until"])
-def test_maintenance_sends_a_duration_unless_the_server_is_older(ui, browser, field):
+def test_maintenance_sends_a_duration(ui, browser):
     ui.load("#/service/db?i=host-2/db-2")
     if ui.refuses("Maintenance", ".detail"):
         return
-    browser.run(f"""{{
-        const send = window.fetch, isOlder = {json.dumps(field == "Until")};
-        window.fetch = async (url, options) => {{
-            if (!url.endsWith('/x/maintenance')) return send(url, options);
-            window.sent = JSON.parse(options.body);
-            if (!isOlder || !window.sent.Duration) return send(url, options);
-            return new Response('json: unknown field "Duration"', {{ status: 400 }});
-        }};
-    }}""")
+    browser.run("""{
+        const send = window.fetch;
+        window.fetch = (url, options) => {
+            if (url.endsWith('/x/maintenance')) window.sent = JSON.parse(options.body);
+            return send(url, options);
+        };
+    }""")
     ui.open_dialog("Maintenance", ".detail")
     ui.wait_text("3 → 2", "dialog")
     browser.type("new disk")
     ui.click("Start maintenance", "dialog")
     ui.wait_notice("Maintenance started for db-2")
-    assert set(browser.run("Object.keys(window.sent)")) & {"Duration", "Until"} == {field}
+    assert set(browser.run("Object.keys(window.sent)")) & {"Duration", "Until"} == {"Duration"}
     ui.server.put("/v1/x/maintenance", {"Service": "db"})
 
 

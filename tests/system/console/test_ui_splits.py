@@ -202,21 +202,3 @@ def test_button_names_the_missing_permission(acl_ui):
     ui.navigate("#/service/Shop", "canary\t5%\t5%\t1")
     if not ui.refuses("Split traffic"):
         ui.wait_button("Split traffic", "Requires key:write permission")
-
-
-def test_server_without_splits_causes_no_error(ui, browser):
-    """An older server, which can be in another datacenter, responds with 404."""
-    add_shop(ui.server)
-    ui.load()
-    browser.run("""{
-        const original = fetch;
-        window.fetch = (url, options) => original(url.replace('/splits', '/unknown'), options);
-    }""")
-    ui.navigate("#/routes?url=/shop/1", "3 healthy instances receive requests")
-    ui.navigate("#/service/Shop", "Deregister")
-    browser.wait_idle()
-    assert "Split traffic" not in browser.text("main")
-    assert not browser.run(f"!!{element('.trouble')}")
-    if not ui.no_leader:
-        ui.wait_live()
-    ui.assert_no_errors()
