@@ -14,8 +14,8 @@ groups:
       - record: rollcall:cluster
         expr: group by (job, namespace) (rollcall:is_server == 1)
 
-      # The conditions after `unless` have an alert of their own, which also works with earlier releases. Where that alert
-      # misses some cases, this one fires in its place.
+      # The conditions after `unless` have an alert of their own. Where that alert misses some cases, this one fires in
+      # its place.
       - alert: RollcallProblem
         expr: >-
           max by (job, namespace, condition, severity) (rollcall_condition{severity!="notice"} unless on (job, namespace, instance) rollcall_client_disconnected_seconds) > 0

@@ -28,16 +28,15 @@ These templates take a dictionary: the context as "root", and the workload's "na
       {{- end }}
 {{- end }}
 
-{{- /* A JSON object with the keys "Secret/NAME" and "ConfigMap/NAME" of the settings that running pods mount. */}}
+{{- /* A JSON object whose keys are the names of the Secrets that running pods mount as their settings. */}}
 {{- define "rollcall.mountedSettings" }}
 {{- $mounted := dict }}
 {{- range (lookup "v1" "Pod" .root.Release.Namespace "").items }}
 {{- if eq (toJson $.labels) (toJson (pick (.metadata.labels | default dict) "app.kubernetes.io/name" "app.kubernetes.io/instance")) }}
 {{- range .spec.volumes }}
 {{- if eq .name "config" }}
-{{- range (dig "projected" "sources" (list .) .) }}
-{{- with .secret }}{{ $_ := set $mounted (print "Secret/" .name) true }}{{ end }}
-{{- with .configMap }}{{ $_ := set $mounted (print "ConfigMap/" .name) true }}{{ end }}
+{{- range (dig "projected" "sources" list .) }}
+{{- with .secret }}{{ $_ := set $mounted .name true }}{{ end }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -49,8 +48,8 @@ These templates take a dictionary: the context as "root", and the workload's "na
 {{- /* The Secret of this revision, and the release's earlier ones that pods still mount. The next upgrade deletes those. */}}
 {{- define "rollcall.settingsSecrets" }}
 {{- $secrets := dict }}
-{{- range $key, $_ := include "rollcall.mountedSettings" . | fromJson }}
-{{- $secret := and (hasPrefix "Secret/" $key) (lookup "v1" "Secret" $.root.Release.Namespace (base $key)) | default dict }}
+{{- range $name, $_ := include "rollcall.mountedSettings" . | fromJson }}
+{{- $secret := lookup "v1" "Secret" $.root.Release.Namespace $name | default dict }}
 {{- /* A Secret of configSecret lacks the workload's labels. It can belong to a parent chart. */}}
 {{- $labels := pick (dig "metadata" "labels" dict $secret) "app.kubernetes.io/name" "app.kubernetes.io/instance" }}
 {{- $owner := dig "metadata" "annotations" "meta.helm.sh/release-name" "" $secret }}
@@ -59,7 +58,7 @@ These templates take a dictionary: the context as "root", and the workload's "na
 {{- range $file, $content := $secret.data }}
 {{- $_ := set $files $file (b64dec $content) }}
 {{- end }}
-{{- $_ := set $secrets (base $key) $files }}
+{{- $_ := set $secrets $name $files }}
 {{- end }}
 {{- end }}
 {{- if .config }}

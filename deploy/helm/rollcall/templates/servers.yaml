@@ -62,11 +62,6 @@ metadata:
 data:
   # The number of servers that bootstrap the cluster. It is kept here so that scaling does not restart the pods.
   servers: {{ .Values.replicas | quote }}
-  {{- if hasKey (include "rollcall.mountedSettings" $settings | fromJson) (print "ConfigMap/" $name) }}
-  {{- with dig "data" "rollcall.json" "" (lookup "v1" "ConfigMap" .Release.Namespace $name) }}
-  rollcall.json: {{ toJson . }} # for the pods of chart 0.1.0 that are still running
-  {{- end }}
-  {{- end }}
 {{- include "rollcall.settingsSecrets" $settings }}
 ---
 # The Service for clients: HTTP, and DNS on the standard port.
