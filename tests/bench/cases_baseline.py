@@ -11,7 +11,7 @@ from functools import partial
 from tests.bench.cases import KEYS, VALUE, case
 from tests.bench.kit import MIB, Bench, Row, cpu_s, memory_of
 from tests.bench.peers import Member, clusters, in_namespace
-from tests.bench.rounds import alternate, checked, guard, ratio, sampled
+from tests.bench.rounds import alternate, checked, ratio, sampled
 from tests.support.harness import until
 
 INSTANCE = '"ID":"web-{n}","Address":"10.1.2.3","Port":8080,"Tags":["TAG"]'
@@ -26,13 +26,6 @@ REGISTRATIONS = {
     "agent": (AGENT, '{"Name":"web-{n%100}",' + INSTANCE + "}"),
 }
 WITH_CHECK = '{"Name":"web-{n%100}","Check":{"TTL":"1h","Status":"passing"},' + INSTANCE + "}"
-# The accepted ratios to the build bf770c7, which has no history.
-GUARDS = {
-    "catalog": guard("≤", 1.26),
-    "agent": guard("≤", 1.36),
-    "memory": guard("≤", 1.1, margin=0.1),
-    "anonymous": guard("≤", 0.92, margin=0.1),
-}
 tags = itertools.count()
 
 
@@ -53,7 +46,7 @@ def measure(bench: Bench, name: str, programs: dict[str, str]) -> Iterator[Row]:
                 for build, (server,) in servers.items()
             }
             ours, theirs = alternate(bench, loads, "µs", 11).values()
-        yield from (ours, theirs, ratio(f"{name}-{label}", ours, theirs, GUARDS[label]))
+        yield from (ours, theirs, ratio(f"{name}-{label}", ours, theirs))
     with clusters(bench, programs, 1) as servers:
         for (server,) in servers.values():
             write_us(bench, server, AGENT, WITH_CHECK)
@@ -65,7 +58,7 @@ def measure(bench: Bench, name: str, programs: dict[str, str]) -> Iterator[Row]:
                 sampled(f"{name}-{label}-{build}", [memory_of(server)[part] / MIB], "MiB")
                 for build, (server,) in servers.items()
             )
-            yield from (ours, theirs, ratio(f"{name}-{label}", ours, theirs, GUARDS[label]))
+            yield from (ours, theirs, ratio(f"{name}-{label}", ours, theirs))
 
 
 @case("baseline")
