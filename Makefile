@@ -236,7 +236,7 @@ demo: all client
 	@deploy/demo $(B) $(ARGS)
 
 ## make test            run the unit tests and the quick system tests (at most 5 minutes on 2 cores)
-## make test-ci         repeat most of them under the sanitizers; add real gateways, chaos and other releases
+## make test-ci         repeat most of them under the sanitizers; add real gateways, chaos and the previous release
 ## make test-long       run the slow suites; PART=chaos selects one of the parts in tests/README.md
 .PHONY: test test-ci test-long
 TEST_TREE ?= debug
@@ -247,30 +247,16 @@ test-ci: quick-deps
 test-long: quick-deps
 	@tests/run $(or $(PART:%=long-%),long)
 
-# Earlier releases, from the git history, for the tests of mixed clusters. A source archive has no history.
+# The previous release, from the git history, for the tests of mixed clusters. A source archive has no history.
 PREVIOUS_RELEASE := 16c3a9d7
-RELEASE_0_3      := 182f389a
-RELEASE_0_2      := 0d5caf42
-OLDER_RELEASE    := 8d10c126
-release_arguments = -C $(B)/releases/$(1) WARN= LAST_CFLAGS='-O0 -g0 -U_FORTIFY_SOURCE' \
-                    REVISION="$$(git log -1 --abbrev=8 --format='%h %cI' $(1))"
-.PHONY: previous-release release-0.3 release-0.2 older-release older-deb
+.PHONY: previous-release
 previous-release: $(if $(wildcard .git),$(B)/releases/$(PREVIOUS_RELEASE)/build/rollcall)
 	$(if $<,$(Q)cp -f $< $(B)/releases/previous)
-release-0.3: $(if $(wildcard .git),$(B)/releases/$(RELEASE_0_3)/build/rollcall)
-	$(if $<,$(Q)cp -f $< $(B)/releases/0.3)
-release-0.2: $(if $(wildcard .git),$(B)/releases/$(RELEASE_0_2)/build/rollcall)
-	$(if $<,$(Q)cp -f $< $(B)/releases/0.2)
-older-release: $(if $(wildcard .git),$(B)/releases/$(OLDER_RELEASE)/build/rollcall)
-	$(if $<,$(Q)cp -f $< $(B)/releases/older)
 $(B)/releases/%/build/rollcall:
 	@mkdir -p $(@D)
 	$(Q)git archive $* | tar -x -C $(@D)/.. --exclude=tests/*/*
-	$(Q)$(MAKE) $(call release_arguments,$*) B=build
-# `make deb` changes B in the environment, which a B on the command line would override.
-older-deb: older-release
-	$(Q)MAKEFLAGS= B=build $(MAKE) $(call release_arguments,$(OLDER_RELEASE)) deb LINTIAN=
-	$(Q)cp -f $(B)/releases/$(OLDER_RELEASE)/build/deb/rollcall_*.deb $(B)/releases/older.deb
+	$(Q)$(MAKE) -C $(B)/releases/$* B=build WARN= LAST_CFLAGS='-O0 -g0 -U_FORTIFY_SOURCE' \
+	    REVISION="$$(git log -1 --abbrev=8 --format='%h %cI' $*)"
 
 ## make arm64           compile the program, the client library and its examples for arm64, with warnings as errors
 # Nothing is linked, so this machine's library headers suffice. Only OpenSSL has some in the directory of an

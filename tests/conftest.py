@@ -119,36 +119,14 @@ def replay_programs(binary):
     return binary.parent / "tests/fuzz"
 
 
-def earlier_release(name):
-    if not (ROOT / ".git").exists():
-        pytest.skip("the previous release needs the git history")
-    return ROOT / "build/releases" / name
-
-
 @pytest.fixture(scope="session")
 def previous_binary():
     """The program of the previous release, or the one that ROLLCALL_OTHER names."""
     if other := os.environ.get("ROLLCALL_OTHER"):
         return Path(other).resolve()
-    return earlier_release("previous")
-
-
-@pytest.fixture(scope="session")
-def binary_0_3():
-    """The program of Rollcall 0.3.0, which has feature version 14."""
-    return earlier_release("0.3")
-
-
-@pytest.fixture(scope="session")
-def binary_0_2():
-    """The program of Rollcall 0.2.0, which has feature version 13."""
-    return earlier_release("0.2")
-
-
-@pytest.fixture(scope="session")
-def older_binary():
-    """The program of Rollcall 0.1.0 with feature version 12."""
-    return earlier_release("older")
+    if not (ROOT / ".git").exists():
+        pytest.skip("the previous release needs the git history")
+    return ROOT / "build/releases/previous"
 
 
 @pytest.fixture(scope="session")

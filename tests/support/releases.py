@@ -1,17 +1,15 @@
 """Helpers for tests of upgrades and rollbacks."""
 
+import re
 import subprocess
 from pathlib import Path
 
-from tests.support.harness import until
+from tests.support.harness import ROOT, until
 
 STATUS = "/v1/operator/upgrade"
 FINALIZE = "/v1/operator/upgrade/finalize"
 ARCHIVES = Path(__file__).parents[1] / "system/storage/data"
 PREVIOUS_VERSION = 15  # the feature version of previous_binary
-VERSION_0_3 = 14  # that of binary_0_3
-VERSION_0_2 = 13  # that of binary_0_2
-OLDER_VERSION = 12  # that of older_binary
 
 
 def unpack(archive, directory):
@@ -19,12 +17,9 @@ def unpack(archive, directory):
     subprocess.run(["tar", "-C", directory, "-xJf", archive], check=True)
 
 
-def start_upgraded(server, **options):
-    """Start a server on a data directory with OLDER_VERSION. server is the fixture."""
-    node = server(start=False, name="node1", **options)
-    unpack(ARCHIVES / "format-3-ended.tar.xz", node.data_dir)
-    node.start()
-    return node
+def previous_commit():
+    """Return the commit of the previous release."""
+    return re.search(r"PREVIOUS_RELEASE := (\w+)", (ROOT / "Makefile").read_text())[1]
 
 
 def switch(node, program, kill=False):

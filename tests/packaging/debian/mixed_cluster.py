@@ -1,7 +1,7 @@
 """Checks that two builds or versions work in one cluster.
 
 Each build leads and follows the other, sends it log entries and snapshots, and opens its data
-directory. A version that cannot read newer data must say so, and then starts with no data.
+directory.
 """
 
 import functools
@@ -12,11 +12,6 @@ from tests.support.releases import finalize
 LARGE_VALUE = "x" * 400_000
 HASH_INTERVAL = 1024  # log entries between two comparisons of the state hash
 STAYING_HOST, LEAVING_HOST = "10.0.0.8", "10.0.0.7"
-# The wording depends on the version.
-NEWER_DATA_ERRORS = [
-    ("was cut at entry", "holds only"),
-    ("was compacted up to entry", "has only applied"),
-]
 
 wait = functools.partial(until, timeout_s=40)
 
@@ -62,10 +57,10 @@ def local_routes(node):
     )
 
 
-def wait_same_routes(servers, counts):
+def wait_same_routes(servers):
     def agree():
         first, *others = map(local_routes, servers)
-        return len(first[0]) in counts and all(other == first for other in others)
+        return len(first[0]) == 2 * len(servers) and all(other == first for other in others)
 
     wait("the same routes on all servers", agree)
 
@@ -81,15 +76,11 @@ def addresses(node, name):
 
 
 def share_service_id(node, name):
-    """Register an ID from two hosts, and deregister it from one.
-
-    Return whether the cluster's feature version distinguishes the hosts.
-    """
+    """Register an ID from two hosts, and deregister it from one."""
     for host in (STAYING_HOST, LEAVING_HOST):
         as_host(node, host, "register", {"Name": name, "Address": host, "Port": 80})
-    distinguished = len(addresses(node, name)) == 2
+    assert len(addresses(node, name)) == 2, node.name
     as_host(node, LEAVING_HOST, f"deregister/{name}")
-    return distinguished
 
 
 def check_repeated_deregistration(node, name):
@@ -102,19 +93,13 @@ def restart_as(servers, node, binary):
     node.stop()
     node.binary = str(binary)
     node.start(wait=False)
-    wait(f"{node.name} to start or exit", lambda: not node.running or knows_leader(node))
-    if not node.running:
-        assert any(node.logged(*words) for words in NEWER_DATA_ERRORS), node.log()[-3000:]
-        node.wait_exit()
-        node.wipe()
-        node.start(wait=False)
+    wait(f"{node.name} to start", lambda: knows_leader(node))
     servers.leader()
     health = "/v1/operator/autopilot/health"
     wait("a healthy cluster", lambda: node.request("GET", health).status == 200)
 
 
 def check_each_server_leads(servers):
-    # Older versions do not know all options of the first route.
     meta = {"route-tls": "/tls scheme=https tls_name=web.test verify=none", "route-x": "/x ws"}
     for number, leader in enumerate(servers):
         make_leader(servers, leader)
@@ -123,15 +108,15 @@ def check_each_server_leads(servers):
         service = {"Name": f"web-{leader.name}", "Port": 1, "Meta": meta}
         leader.put("/v1/agent/service/register", service)
         wait_same_keys(servers)
-    wait_same_routes(servers, range(3, 7))
+    wait_same_routes(servers)
 
 
 def check_shared_ids(servers):
     for leader in servers[:2]:
         make_leader(servers, leader)
-        if share_service_id(leader, f"shared-{leader.name}"):
-            for node in servers:
-                check_repeated_deregistration(node, f"shared-{leader.name}")
+        share_service_id(leader, f"shared-{leader.name}")
+        for node in servers:
+            check_repeated_deregistration(node, f"shared-{leader.name}")
 
 
 def check_state_hashes(servers):
@@ -180,13 +165,13 @@ def check_mixed_cluster(cluster, this, other):
         restart_as(servers, node, other if node is first else this)
         write(node, f"after/{node.name}", "1")
     wait_same_keys(servers)
-    wait_same_routes(servers, range(3, 7))
+    wait_same_routes(servers)
 
-    # After the upgrade, all routes apply, and deregistered IDs are remembered across restarts.
+    # After the finalization, the routes remain, and deregistered IDs survive restarts.
     restart_as(servers, first, this)
     finalize(first)
-    wait_same_routes(servers, [6])
-    assert share_service_id(first, "upgraded"), "the upgraded cluster does not distinguish hosts"
+    wait_same_routes(servers)
+    share_service_id(first, "upgraded")
     for node in servers:
         restart_as(servers, node, this)
         check_repeated_deregistration(node, "upgraded")

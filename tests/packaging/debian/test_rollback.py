@@ -11,16 +11,7 @@ from tests.packaging.debian.mixed_cluster import HASH_INTERVAL, LARGE_VALUE, mak
 from tests.packaging.deploy.shipped import run
 from tests.support.harness import MANAGEMENT_TOKEN, until
 from tests.support.pki import Pki
-from tests.support.releases import (
-    FINALIZE,
-    OLDER_VERSION,
-    PREVIOUS_VERSION,
-    STATUS,
-    VERSION_0_2,
-    VERSION_0_3,
-    finalize,
-    switch,
-)
+from tests.support.releases import FINALIZE, PREVIOUS_VERSION, STATUS, finalize, switch
 from tests.system.client_agents.registrations import wait_synced
 from tests.system.datacenters import federation
 
@@ -159,25 +150,12 @@ def assert_refuses_to_start(node, program):
     node.binary = own_program
 
 
-@pytest.fixture(params=[PREVIOUS_VERSION, VERSION_0_3, VERSION_0_2, OLDER_VERSION])
-def earlier(request, previous_binary, binary_0_3, binary_0_2, older_binary):
-    """The program and the feature version of an earlier release."""
-    programs = {
-        PREVIOUS_VERSION: previous_binary,
-        VERSION_0_3: binary_0_3,
-        VERSION_0_2: binary_0_2,
-        OLDER_VERSION: older_binary,
-    }
-    return programs[request.param], request.param
-
-
 @pytest.mark.parametrize("rounds", [1, pytest.param(5, marks=pytest.mark.long)])
 def test_rollback_in_any_order(
-    cluster, client_agent, binary, earlier, release_binary, tmp_path, seed, rounds
+    cluster, client_agent, binary, previous_binary, release_binary, tmp_path, seed, rounds
 ):
-    old_binary, old_version = earlier
     generator = random.Random(seed)
-    site = Site(cluster, client_agent, old_binary, Pki(release_binary, tmp_path))
+    site = Site(cluster, client_agent, previous_binary, Pki(release_binary, tmp_path))
     writer = Writer(site.nodes)
     writer.start()
 
@@ -192,8 +170,8 @@ def test_rollback_in_any_order(
     try:
         for _ in range(rounds):
             switch_all(binary)
-            assert site.agents[0].get(STATUS)["ActiveFeatureVersion"] == old_version
-            switch_all(old_binary)
+            assert site.agents[0].get(STATUS)["ActiveFeatureVersion"] == PREVIOUS_VERSION
+            switch_all(previous_binary)
         switch_all(binary)
         finalize(generator.choice(site.nodes))
         writer.wait_for_progress()
@@ -204,13 +182,13 @@ def test_rollback_in_any_order(
 
     for agent in site.agents:
         state = agent.data_dir / "local-state.bin"
-        until("the agent's version", lambda state=state: state.read_bytes()[8] > old_version)
+        until("the agent's version", lambda state=state: state.read_bytes()[8] > PREVIOUS_VERSION)
     for node in site.nodes:
         if generator.random() < 0.5:
             node.kill()
         else:
             node.stop()
-        assert_refuses_to_start(node, old_binary)
+        assert_refuses_to_start(node, previous_binary)
         node.start()
         site.wait_settled()
     site.check(writer.acknowledged)
@@ -248,11 +226,11 @@ def test_state_transfer_keeps_the_period_open(cluster, binary, previous_binary):
     assert_refuses_to_start(receiver, previous_binary)
 
 
-def test_older_release_before_and_after_the_finalization(
-    cluster, client_agent, binary, older_binary
+def test_previous_release_before_and_after_the_finalization(
+    cluster, client_agent, binary, previous_binary
 ):
-    servers = cluster(binary=older_binary)
-    agent = client_agent(servers, binary=older_binary)
+    servers = cluster(binary=previous_binary)
+    agent = client_agent(servers, binary=previous_binary)
     old, *upgraded = servers
     for node in upgraded:
         switch(node, binary)
@@ -261,21 +239,20 @@ def test_older_release_before_and_after_the_finalization(
     until("the status", lambda: upgraded[0].get(STATUS)["BlockedBy"] == blocked)
     response = upgraded[0].request("POST", FINALIZE)
     assert response.status == 409 and blocked in response.text
-    command = ["operator", "upgrade", "status", f"-http-addr={old.http_address}"]
-    assert "runs Rollcall 0.1.0" in upgraded[0].output(*command, status=1)
+    release = upgraded[0].get(STATUS)["RollbackTo"]
     releases = {m["Name"]: m["Tags"].get("rollcall") for m in upgraded[0].get("/v1/agent/members")}
-    assert (releases[old.name], releases[agent.name]) == ("0.1.0", None)
+    assert releases[old.name] == releases[agent.name] == release
 
     switch(old, binary)
     finalize(old)
-    expected = [{"Release": "0.1.0", "Count": 1}]
+    expected = [{"Release": release, "Count": 1}]
     until("the agent's release", lambda: old.get(STATUS)["ClientAgents"] == expected)
     agent.restart()
     assert agent.put("/v1/kv/key", "value") is True
 
     old.kill()
     old.wipe()
-    old.binary = str(older_binary)
+    old.binary = str(previous_binary)
     old.start(wait=False)
     old.wait_logged("but the cluster uses version", "install Rollcall")
     old.wait_listening()

@@ -1,4 +1,4 @@
-"""Debian systems with systemd, and with the packages of this release and of 0.2.0 in /opt."""
+"""Debian systems with systemd, and with the packages of this and the previous release in /opt."""
 
 import json
 import re
@@ -9,8 +9,8 @@ from tests.packaging.debian.systems import run_on, system_root
 from tests.packaging.deploy.shipped import run
 from tests.support.harness import ROOT, until
 from tests.support.machine import Machine
+from tests.support.releases import previous_commit
 
-DYNAMIC_USER_RELEASE = "0d5caf42"  # the last release whose units have DynamicUser=yes
 PACKAGES = "systemd libnss-systemd dbus procps debhelper rpm liblmdb0"
 SOURCES = ["Makefile", "deploy", "base/version.h"]
 SERVER, AGENT = UNITS = ("rollcall", "rollcall-agent")
@@ -44,7 +44,7 @@ def create_disk(release, program, old_program):
     run_on(release, "deploy/install-packages", *PACKAGES.split(), system=f"{release}-units")
     root = system_root(f"{release}-units")
     shutil.copy(Path(__file__).with_name("package-program"), root / "opt")
-    archives = {"new": "tar -c", "old": f"git archive {DYNAMIC_USER_RELEASE}"}
+    archives = {"new": "tar -c", "old": f"git archive {previous_commit()}"}
     for name, path in {"new": program, "old": old_program}.items():
         tree = root / "opt" / name
         shutil.rmtree(tree, ignore_errors=True)

@@ -56,7 +56,7 @@ def test_job_does_not_create_a_deleted_token_again(server, binary, tmp_path):
 
 @pytest.mark.parametrize(
     ("tag", "is_old"),
-    [("0.4.0", True), ("v0.3.0-minimal", True), (0.4, True), ("", False), ("0.40.0", False)],
+    [("0.4.0", True), ("v0.4.0-minimal", True), (0.4, True), ("", False), ("0.40.0", False)],
 )
 def test_only_an_old_image_gets_bootstrap_strict(tag, is_old):
     pod = rendered_pod(render_chart(NO_CREDENTIALS | {"image": {"tag": tag}}))

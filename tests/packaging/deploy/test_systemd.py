@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from tests.packaging.deploy.hosts import INSTALL, SERVER, UNITS, Host, create_disk
+from tests.packaging.deploy.hosts import AGENT, INSTALL, SERVER, UNITS, Host, create_disk
 from tests.packaging.deploy.shipped import DEPLOY
 from tests.support.harness import until
 from tests.support.machine import IS_ROOT, can_boot_systemd
@@ -15,10 +15,10 @@ PACKAGE_KINDS = ["debian", "static", "rpm"]
 
 
 @pytest.fixture(scope="module", params=["bookworm", "trixie"])
-def disk(request, release_binary, binary_0_2):
+def disk(request, release_binary, previous_binary):
     if not IS_ROOT or not can_boot_systemd():
         pytest.skip("cannot create a machine: it needs root and systemd")
-    return create_disk(request.param, release_binary, binary_0_2)
+    return create_disk(request.param, release_binary, previous_binary)
 
 
 @pytest.fixture
@@ -186,7 +186,7 @@ def test_scheduled_snapshots_and_recovery_work(running):
     running.wait_success("ls /var/backups/rollcall/*.snap")
 
 
-# Installations of release 0.2.0
+# Upgrades from the previous release
 
 
 def switch(host, kind, release):
@@ -202,34 +202,72 @@ def switch(host, kind, release):
     host.assert_stored(name)
 
 
-def upgrade_and_roll_back(host, kind):
-    for release in ("new", "old", "new"):
-        switch(host, kind, release)
-
-
-@pytest.mark.parametrize("kind", INSTALL)
-def test_upgrade_and_rollback_keep_the_data_despite_an_ignored_data_dir(host, kind):
-    host.install(kind, "old")
+@pytest.mark.parametrize(
+    ("old_kind", "new_kind"), [*((kind, kind) for kind in INSTALL), ("debian", "static")]
+)
+def test_upgrade_and_rollback_keep_the_data_and_the_configuration(host, old_kind, new_kind):
+    host.install(old_kind, "old")
     edited = {"server": True, "bootstrap_expect": 1, "bind_addr": "127.0.0.1", "ui": True}
     host.configure(SERVER, "rollcall.json", **edited)
-    for unit in UNITS:
-        host.output(f"install -d -m 777 /srv/{unit}")
-        host.configure(unit, data_dir=f"/srv/{unit}", log_file=f"/var/log/{unit}/")
     host.start()
-    upgrade_and_roll_back(host, kind)
-    host.output("grep ui /etc/rollcall.d/rollcall.json; grep ^rollcall: /etc/passwd")
+    states = [host.show(unit, "UnitFileState") for unit in UNITS]
+    for kind, release in ((new_kind, "new"), (old_kind, "old"), (new_kind, "new")):
+        switch(host, kind, release)
+        host.output("grep ui /etc/rollcall.d/rollcall.json")
+        assert [host.show(unit, "UnitFileState") for unit in UNITS] == states
+
+
+def test_debian_package_starts_no_server_when_it_replaces_the_static_one(installed):
+    installed.install("debian", "old")
+    for unit in UNITS:
+        assert installed.show(unit, "UnitFileState") == "disabled"
+        assert installed.show(unit, "ActiveState") == "inactive"
+
+
+# Data in /var/lib/private
+
+# With such a unit, systemd keeps the data and the logs in private directories.
+DYNAMIC_USER_UNIT = """[Service]
+Type=notify
+ExecStart=/usr/bin/rollcall agent -config-dir=/etc/%N.d -data-dir=/var/lib/%N
+DynamicUser=yes
+StateDirectory=%N
+StateDirectoryMode=0700
+LogsDirectory=%N
+LogsDirectoryMode=0750
+UMask=0027
+"""
+
+
+def start_with_dynamic_users(host):
+    """Store data in private directories. The packaged units apply from the next restart on."""
+    for unit in UNITS:
+        host.write(f"/etc/systemd/system/{unit}.service", DYNAMIC_USER_UNIT)
+    host.output("systemctl daemon-reload")
+    host.start()
+    host.output(f"cd /etc/systemd/system; rm {SERVER}.service {AGENT}.service")
+    host.output("systemctl daemon-reload")
+
+
+def test_private_data_is_moved_despite_an_ignored_data_dir(installed):
+    for unit in UNITS:
+        installed.output(f"install -d -m 777 /srv/{unit}")
+        installed.configure(unit, data_dir=f"/srv/{unit}", log_file=f"/var/log/{unit}/")
+    start_with_dynamic_users(installed)
+    installed.restart()
+    installed.assert_stored()
     for unit in UNITS:
         paths = f"/var/lib/{unit} /var/log/{unit}"
-        assert not host.output(f"ls -A /srv/{unit}; find {paths} -type l -o ! -user rollcall")
-        host.wait_logged(unit, "data_dir has no effect")
-        host.output(f"systemctl stop {unit}; mv /var/lib/{unit}/* /srv/{unit}")
-    host.restart()
-    host.assert_stored()
-    assert not host.output("ls /var/lib/rollcall; ls /var/lib/rollcall-agent")
+        assert not installed.output(f"ls -A /srv/{unit}; find {paths} -type l -o ! -user rollcall")
+        installed.wait_logged(unit, "data_dir has no effect")
+        installed.output(f"systemctl stop {unit}; mv /var/lib/{unit}/* /srv/{unit}")
+    installed.restart()
+    installed.assert_stored()
+    assert not installed.output("ls /var/lib/rollcall; ls /var/lib/rollcall-agent")
 
 
-# The mount point of a disk, and the drop-in with which the old unit used it.
-OLD_DISKS = {
+# The mount point of a disk, and the drop-in with which a unit with a dynamic user used it.
+PRIVATE_DISKS = {
     "private-mount": ("/var/lib/private/rollcall", ""),
     "private-parent-mount": ("/var/lib/private", ""),
     "bind-path": ("/srv/disk", "BindPaths=/srv/disk:/var/lib/private/rollcall"),
@@ -245,40 +283,34 @@ OLD_DISKS = {
 }
 
 
-@pytest.mark.parametrize(("path", "drop_in"), OLD_DISKS.values(), ids=OLD_DISKS)
-def test_upgrade_and_rollback_keep_the_data_on_its_disk(host, path, drop_in):
-    host.install("static", "old")
-    host.mount_disk(path)
-    host.output(f"chown rollcall: {path}; install -d -m 700 -o root -g root /var/lib/private")
-    host.add_drop_in(SERVER, drop_in)
-    host.start()
-    host.output(f"find {path} -name raft | grep .")
-    upgrade_and_roll_back(host, "static")
-    host.output(f"find {path} -name raft | grep .")
+@pytest.mark.parametrize(("path", "drop_in"), PRIVATE_DISKS.values(), ids=PRIVATE_DISKS)
+def test_private_data_stays_on_its_disk(installed, path, drop_in):
+    installed.mount_disk(path)
+    installed.output(f"chown rollcall: {path}; install -d -m 700 -o root -g root /var/lib/private")
+    installed.add_drop_in(SERVER, drop_in)
+    start_with_dynamic_users(installed)
+    installed.output(f"find {path} -name raft | grep .")
+    installed.restart()
+    installed.assert_stored()
+    installed.output(f"find {path} -name raft | grep .")
 
 
-@pytest.mark.parametrize("kind", ["archive", "static"])
-def test_old_processes_keep_working_until_each_one_restarts(host, kind):
-    host.install(kind, "old")
-    host.start()
-    pids = [host.show(unit, "MainPID") for unit in UNITS]
-    host.write("/usr/sbin/policy-rc.d", "#!/bin/sh\nexit 101\n", 755)
-    host.install(kind)
+def test_private_data_of_a_running_process_is_not_moved(installed):
+    start_with_dynamic_users(installed)
+    pids = [installed.show(unit, "MainPID") for unit in UNITS]
     for unit in UNITS:
-        host.output(f"systemctl start {unit} rollcall-prepare@{unit}; systemctl reload {unit}")
-        host.wait_logged(unit, "Configuration reloaded")
+        installed.output(f"systemctl start {unit} rollcall-prepare@{unit}; systemctl reload {unit}")
+        installed.wait_logged(unit, "Configuration reloaded")
     for unit, pid in zip(UNITS, pids, strict=True):
-        host.store(unit)
-        assert host.show(unit, "MainPID") == pid
-        host.output(f"test -L /var/lib/{unit}; kill -KILL {pid}")
-        host.wait_success(f"test ! -L /var/lib/{unit}; systemctl is-active {unit}")
-        host.assert_stored(unit)
+        installed.store(unit)
+        assert installed.show(unit, "MainPID") == pid
+        installed.output(f"test -L /var/lib/{unit}; kill -KILL {pid}")
+        installed.wait_success(f"test ! -L /var/lib/{unit}; systemctl is-active {unit}")
+        installed.assert_stored(unit)
 
 
-def test_interrupted_move_is_completed(host):
-    host.install("static", "old")
-    host.start()
-    host.output("systemctl stop rollcall; rm /var/lib/rollcall")
-    host.install("static")
-    host.restart()
-    host.assert_stored()
+def test_interrupted_move_is_completed(installed):
+    start_with_dynamic_users(installed)
+    installed.output("systemctl stop rollcall; rm /var/lib/rollcall")
+    installed.restart()
+    installed.assert_stored()

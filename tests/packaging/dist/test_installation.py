@@ -7,7 +7,6 @@ import shutil
 import pytest
 
 from tests.packaging.debian.systems import run_on, system_root
-from tests.packaging.deploy.shipped import run
 from tests.packaging.dist.files import VERSION, file_names
 from tests.support.harness import ROOT, until
 from tests.support.machine import Machine, can_boot_systemd
@@ -25,7 +24,6 @@ INSTALL = {
 }
 REINSTALL = {"deb": INSTALL["deb"], "rpm": "rpm --reinstall --nodeps /opt/static.rpm"}
 REMOVE = {"deb": "dpkg --purge rollcall", "rpm": "rpm -e rollcall"}
-INSTALL_PREVIOUS = "dpkg -i /opt/older.deb"
 AGENT_CONFIG = {
     "node_name": "host",
     "bind_addr": "127.0.0.1",
@@ -40,21 +38,13 @@ def disk(dist):
     if not can_boot_systemd():
         pytest.skip("cannot create a machine: it needs root and systemd")
     release = platform.freedesktop_os_release()["VERSION_CODENAME"]
-    libraries = run("make", "-s", "print-libraries", cwd=ROOT).split()  # for the previous release
-    packages = ["systemd", "dbus", "rpm", "bind9-dnsutils", "libnss-myhostname", *libraries]
+    packages = ["systemd", "dbus", "rpm", "bind9-dnsutils", "libnss-myhostname"]
     run_on(release, "deploy/install-packages", *packages, system=f"{release}-systemd")
     root = system_root(f"{release}-systemd")
     for kind in INSTALL:
         shutil.copy(dist / file_names()[kind], root / f"opt/static.{kind}")
     shutil.copy(ROOT / "deploy/debian/rollcall.json", root / "opt/server.json")
     return root
-
-
-@pytest.fixture(scope="module")
-def older_deb(disk, older_binary):
-    """Put the package that `make deb` built in the previous release in /opt."""
-    run("make", "-s", "older-deb", cwd=ROOT)
-    shutil.copy(older_binary.with_suffix(".deb"), disk / "opt")
 
 
 @pytest.fixture
@@ -140,27 +130,3 @@ def test_removal_stops_the_units_and_keeps_the_data(machine, kind):
     assert state(machine, SERVER) == state(machine, TIMER) == OFF
     machine.output(f"systemctl start {SERVER}")
     wait_output(machine, "rollcall kv get color", "red")
-
-
-@pytest.mark.usefixtures("older_deb")
-def test_upgrade_from_the_previous_package_and_rollback(machine):
-    machine.output(INSTALL_PREVIOUS)
-    assert state(machine, SERVER) == ("enabled", "active")
-    machine.output("""sed -i 's/"server"/"ui": true, &/' /etc/rollcall.d/rollcall.json""")
-    start_both_units(machine)
-    previous = running_program(machine, SERVER)
-    steps = [(INSTALL["deb"], VERSION), (INSTALL_PREVIOUS, previous), (INSTALL["deb"], VERSION)]
-    for number, (install, version) in enumerate(steps):
-        wait_output(machine, f"rollcall kv put -http-addr=127.0.0.1:9500 step {number}")
-        machine.output(install)
-        assert state(machine, SERVER) == ("enabled", "active")
-        assert state(machine, AGENT) == ("disabled", "active")
-        assert running_program(machine, SERVER) == running_program(machine, AGENT) == version
-        machine.output("""grep '"ui": true' /etc/rollcall.d/rollcall.json""")
-        wait_output(machine, "rollcall kv get color; rollcall kv get step", f"red\n{number}\n")
-
-
-@pytest.mark.usefixtures("older_deb")
-def test_previous_package_starts_no_server_when_it_replaces_this_one(machine):
-    machine.output(f"{INSTALL['deb']}; {INSTALL_PREVIOUS}")
-    assert state(machine, SERVER) == state(machine, AGENT) == OFF

@@ -11,7 +11,6 @@ import pytest
 
 from tests.support.harness import ROOT, until
 from tests.support.kubernetes import ADMIN_TOKEN
-from tests.support.releases import switch
 from tests.system.acl.kubernetes_login import (
     ACCOUNTS,
     NAME_ANNOTATION,
@@ -171,24 +170,6 @@ def test_followers_client_agents_and_a_secondary_datacenter(plane, cluster, serv
     assert_refused(log_in(remote, method, plane.web), 403, "ACL not found")
     assert log_in(remote, method, plane.web, "?dc=dc1") == (200, "web")
     assert log_in(remote, add_method(remote, plane.config), plane.web) == (200, "web")
-
-
-def test_upgrade_and_rollback_of_one_server(plane, cluster, binary, older_binary):
-    servers = cluster(binary=older_binary, acl=True)
-    first, second = servers[:2]
-    stored, without_keys = add_method(first, plane.config), add_method(first, {})
-    incomplete = add_method(first, {"Host": plane.url})
-    switch(first, binary)
-    assert log_in(first, stored, plane.web) == (200, "web")
-    assert_refused(log_in(first, without_keys, plane.web), 500, "no signing keys", "JWKSURL")
-    assert_refused(log_in(first, incomplete, plane.web), 500, "Config.CACert is required")
-    assert_refused(log_in(second, stored, plane.web), 403)
-
-    created = add_method(first, plane.config)
-    switch(first, older_binary)
-    assert first.get(f"/v1/acl/auth-method/{created}")["Config"] == plane.config
-    switch(first, binary)
-    assert log_in(first, created, plane.web) == (200, "web")
 
 
 def test_results_equal_those_of_consul(plane, consul, server):

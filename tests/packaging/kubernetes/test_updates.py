@@ -10,6 +10,7 @@ from tests.packaging.kubernetes.cluster import CHART, LEADER, TIMEOUT_S
 from tests.packaging.kubernetes.pod import http_get
 from tests.support.harness import ROOT, until
 from tests.support.pki import Pki
+from tests.support.releases import previous_commit
 from tests.system.kubernetes.sync import RULES
 
 pytestmark = [pytest.mark.long, pytest.mark.release, pytest.mark.parallel(2), pytest.mark.exclusive]
@@ -18,25 +19,15 @@ BOTH_HELMS = pytest.mark.parametrize("kube", [3, 4], indirect=True, ids=["helm3"
 AGENTS = {"client": {"enabled": True, "config": {"log_level": "info"}}}
 
 
-def release_chart(kube, variable, program, directory):
-    """Return the chart of the release that a Makefile variable names. Its image has the program."""
-    commit = re.search(rf"{variable} +:= (\w+)", (ROOT / "Makefile").read_text())[1]
-    run("git", "archive", "-o", directory / "chart.tar", commit, "deploy/helm", cwd=ROOT)
-    run("tar", "-xf", "chart.tar", cwd=directory)
-    chart = directory / "deploy/helm/rollcall"
-    [metadata] = load_yaml((chart / "Chart.yaml").read_text())
-    kube.kubelet.images[f"rollcall:{metadata['appVersion']}"] = program
-    return chart
-
-
 @pytest.fixture
 def previous_chart(kube, previous_binary, tmp_path):
-    return release_chart(kube, "PREVIOUS_RELEASE", previous_binary, tmp_path)
-
-
-@pytest.fixture
-def chart_0_2(kube, binary_0_2, tmp_path):
-    return release_chart(kube, "RELEASE_0_2", binary_0_2, tmp_path)
+    """The chart of the previous release. Its image has that release's program."""
+    run("git", "archive", "-o", tmp_path / "chart.tar", previous_commit(), "deploy/helm", cwd=ROOT)
+    run("tar", "-xf", "chart.tar", cwd=tmp_path)
+    chart = tmp_path / "deploy/helm/rollcall"
+    [metadata] = load_yaml((chart / "Chart.yaml").read_text())
+    kube.kubelet.images[f"rollcall:{metadata['appVersion']}"] = previous_binary
+    return chart
 
 
 def identities(kube):
@@ -124,7 +115,7 @@ def test_guide_secures_an_earlier_release(kube, previous_chart):
         assert http_get(pod.address, 8500, "/v1/kv/load/0/1")[0] == 403
 
 
-def test_sync_of_release_0_2_keeps_node_ports_and_gets_a_token_file(kube, chart_0_2):
+def test_upgraded_sync_keeps_node_ports_and_reads_a_new_token(kube, previous_chart):
     def expose(name):
         kube.kubectl("expose", "pod/web", f"--name={name}", "--port=80", "--type=NodePort")
         until(name, lambda: client.get(f"/v1/health/service/{name}-default?passing"), TIMEOUT_S)
@@ -134,10 +125,10 @@ def test_sync_of_release_0_2_keeps_node_ports_and_gets_a_token_file(kube, chart_
         kube.apply_secret("sync", {"token": f"{token['SecretID']}\n".encode()})
         return token
 
-    client = secure_release.install(kube, {"replicas": 1}, chart=chart_0_2)
+    client = secure_release.install(kube, {"replicas": 1}, chart=previous_chart)
     old = store_token()
     sync = {"enabled": True, "cluster": "test", "all": True, "tokenSecret": "sync"}
-    kube.upgrade({"sync": sync | {"namespaces": ["default", "not-yet-created"]}}, chart_0_2)
+    kube.upgrade({"sync": sync | {"namespaces": ["default", "not-yet-created"]}}, previous_chart)
     kube.kubectl("run", "web", "--image=web", "--command", "--", "sleep", "1d")
     expose("before")
     kube.upgrade()

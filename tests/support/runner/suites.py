@@ -60,9 +60,6 @@ BUILDS = {
     "replay": "replay-bins UNIT_TREE={tree_name}",
     "print-config": "{tree}/print-config",
     "previous": "previous-release",
-    "0.3": "release-0.3",
-    "0.2": "release-0.2",
-    "older": "older-release",
     "tsan": "tsan-bins",
     "fuzz": "fuzz-bins",
 }
@@ -71,9 +68,6 @@ FIXTURE_BUILDS = {
     "replay_programs": "replay",
     "config_printer": "print-config",
     "previous_binary": "previous",
-    "binary_0_3": "0.3",
-    "binary_0_2": "0.2",
-    "older_binary": "older",
 }
 
 

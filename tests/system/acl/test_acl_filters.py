@@ -2,7 +2,6 @@
 
 import pytest
 
-from tests.support.releases import start_upgraded
 from tests.system.acl.acl_feed import Feed
 
 pytestmark = pytest.mark.ci
@@ -92,9 +91,17 @@ def test_reused_id_does_not_inherit_the_history_of_a_hidden_service(node):
     assert [state for _, state, *_ in row["History"]] == [0]
 
 
-def test_check_left_behind_by_a_hidden_service_shows_only_its_status(server):
-    node = start_upgraded(server, acl=True)  # later feature versions rename the check
+def exhaust_renamed_checks(node, host):
+    """Give the instance "shared" as many checks as one registration renames. They sort first."""
+    for first in (0, 512):
+        names = (f"c{number}" for number in range(first, first + 512))
+        checks = [{"CheckID": name, "ServiceID": "shared", "Status": "passing"} for name in names]
+        node.put("/v1/catalog/register", {"Node": host, "SkipNodeUpdate": True, "Checks": checks})
+
+
+def test_check_left_behind_by_a_hidden_service_shows_only_its_status(node):
     register(node, "open", "db", "shared", "critical", output="hidden-output")
+    exhaust_renamed_checks(node, "open")
     token = node.create_token(WEB_ON_OPEN)
     feed = Feed(node, "/v1/x/feed?service=web", token)
     register(node, "open", "web", "shared", status=None)
@@ -107,11 +114,11 @@ def test_check_left_behind_by_a_hidden_service_shows_only_its_status(server):
 
 
 @pytest.mark.parametrize("path", ["id/shared", "name/web"])
-def test_agent_health_redacts_a_check_left_behind_by_a_hidden_service(server, path):
-    node = start_upgraded(server, acl=True)
+def test_agent_health_redacts_a_check_left_behind_by_a_hidden_service(node, path):
     check = {"CheckID": "old", "TTL": "1h"}
     node.put("/v1/agent/service/register", {"Name": "db", "ID": "shared", "Check": check})
     node.put("/v1/agent/check/update/old", {"Status": "critical", "Output": "hidden-output"})
+    exhaust_renamed_checks(node, node.name)
     node.put("/v1/agent/service/register", {"Name": "web", "ID": "shared"})
     path = f"/v1/agent/health/service/{path}"
     assert "hidden-output" in node.request("GET", path).text

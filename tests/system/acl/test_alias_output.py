@@ -24,7 +24,6 @@ CHECK_NAME = "private-name"
 
 NO_PERMISSION = "Give the token service:read"
 INVALID_TOKEN = "with a valid token"
-NO_TOKEN = "no token is stored"
 UNCONFIRMED = "cannot confirm the token"
 
 
@@ -315,49 +314,3 @@ def test_agent_with_a_laxer_default_policy_hides_the_output(leader, client_agent
     set_target(leader, "warning", "private-1")
     Team(leader, NARROW).register(agent)
     wait_hidden(leader, "warning", "this agent allows more than the servers")
-
-
-@pytest.mark.ci
-def test_alias_of_the_previous_release_on_a_server(server, binary, binary_0_3):
-    leader = server(acl=True, binary=binary_0_3)
-    team = Team(leader)
-    set_target(leader, "warning", "private-1")
-    team.register(leader)
-    wait_alias(leader, "warning", "private-1")
-
-    def restart_with(program):
-        leader.stop()
-        leader.binary = str(program)
-        leader.start()
-
-    restart_with(binary)
-    wait_hidden(leader, "warning", NO_TOKEN)
-    team.register(leader)  # the token is not stored before the finalization
-    set_target(leader, "critical", "private-2")
-    wait_hidden(leader, "critical", NO_TOKEN)
-    restart_with(binary_0_3)
-    set_target(leader, "warning", "private-3")
-    wait_alias(leader, "warning", "private-3")
-
-    restart_with(binary)
-    until("the finalization", lambda: leader.cli("operator", "upgrade", "finalize").returncode == 0)
-    wait_hidden(leader, "warning", NO_TOKEN)
-    team.register(leader)
-    wait_alias(leader, "warning", "private-3")
-
-
-@pytest.mark.ci
-def test_alias_of_the_previous_release_on_an_agent(server, client_agent, binary, binary_0_3):
-    leader = server(acl=True, binary=binary_0_3)
-    agent = start_agent(client_agent, leader, binary=binary_0_3)
-    team = Team(leader)
-    set_target(leader, "passing")
-    team.register(agent)
-    wait_alias(leader, "passing", "All checks passing.")
-    agent.stop()
-    agent.binary = str(binary)
-    agent.start()
-    set_target(leader, "warning", "private-1")
-    wait_alias(leader, "warning", "private-1")
-    team.allow(NARROW)
-    wait_hidden(leader, "warning", NO_PERMISSION)

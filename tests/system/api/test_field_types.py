@@ -89,35 +89,3 @@ def test_files_are_converted_or_rejected(node, tmp_path):
 def test_a_snapshot_with_a_wrong_type_is_rejected(node):
     archive = extended("plain", record(REGISTER, {**NODE, "Locality": {"Zone": 1}}))
     assert "Locality.Zone" in node.output("snapshot", "restore", "-", stdin=archive, status=1)
-
-
-@pytest.mark.ci
-def test_wrong_types_from_an_older_release_are_corrected(
-    server, client_agent, binary, older_binary
-):
-    def assert_corrected(service, prefix=""):
-        assert service[f"{prefix}Locality"] == {"Region": "eu"}
-        assert service[f"{prefix}Connect"] == {}
-        assert service[f"{prefix}Proxy"] == EMPTY_PROXY | {"Upstreams": [{"LocalBindPort": 1}]}
-
-    def upgrade(member):
-        member.binary = str(binary)
-        member.restart()
-
-    wrong = {"Locality": {"region": "eu", "Zone": 1}, "Connect": {"Native": "yes"}}
-    wrong["Proxy"] = {"Upstreams": {"LocalBindPort": 1, "Config": 2}}
-    leader = server(binary=older_binary)
-    leader.put(CATALOG, {**NODE, "Locality": 7, "Service": {"Service": "shop", **wrong}})
-    upgrade(leader)
-    agent = client_agent(leader, binary=older_binary, config={"leave_on_terminate": False})
-    agent.put(AGENT, {"Name": "shop", **wrong})
-    until("both instances", lambda: len(leader.get("/v1/health/service/shop")) == 2)
-    upgrade(agent)
-    assert_corrected(agent.get("/v1/agent/service/shop"))
-    for member in (leader, agent):
-        entries = member.get("/v1/health/service/shop")
-        assert ["Locality" in entry["Node"] for entry in entries] == [False, False]
-        for entry in entries:
-            assert_corrected(entry["Service"])
-        for entry in member.get("/v1/catalog/service/shop"):
-            assert_corrected(entry, "Service")

@@ -225,14 +225,12 @@ def test_rebuilt_server_with_a_snapshot_of_a_drain(server, start, tmp_path):
     wait_listed(node)
 
 
-@pytest.fixture(params=["0.2.0", "consul"])
-def other_registry(request, binary_0_2, network, tmp_path):
-    """A server of Rollcall 0.2.0, or of Consul, with ACLs."""
-    if request.param == "0.2.0":
-        node = network.server(acl=True, start=False, config={"allow_unauthenticated_peers": None})
-        node.binary = str(binary_0_2)
-        node.start()
-        yield node
+@pytest.fixture(params=["previous", "consul"])
+def other_registry(request, previous_binary, network, tmp_path):
+    """A server of the previous release, or of Consul, with ACLs."""
+    if request.param == "previous":
+        config = {"allow_unauthenticated_peers": None}
+        yield network.server(acl=True, binary=previous_binary, config=config)
         return
     program = os.environ.get("CONSUL") or pytest.skip("CONSUL is not set")
     datacenter = ConsulDatacenter(program, network, tmp_path, acl=True)

@@ -153,47 +153,6 @@ def test_connected_agent_obeys_the_catalog_api(leader, agent):
     assert set(services(leader, agent)) == set(agent.get("/v1/agent/services")) == {"other"}
 
 
-@pytest.mark.ci
-@pytest.mark.parametrize("old", ["agent", "server"])
-def test_catalog_api_is_obeyed_without_receipts(server, client_agent, binary_0_3, old):
-    leader = server(start=False)
-    agent = client_agent(leader, start=False)
-    (agent if old == "agent" else leader).binary = str(binary_0_3)
-    leader.start()
-    start(agent)
-    populate(agent)
-    deregister_all(leader, agent)
-    until("the removals", lambda: set(agent.get("/v1/agent/checks")) == {"service:other"})
-
-
-@pytest.mark.ci
-def test_deregistration_is_final_until_the_upgrade_is_finalized(
-    server, client_agent, binary_0_2, binary
-):
-    leader = server(config={"upgrade": {"auto_finalize": "never"}}, start=False)
-    leader.binary = binary_0_2
-    leader.start()
-    leader.stop()
-    leader.binary = binary
-    leader.start()
-    agent = client_agent(leader, config=STAY)
-    populate(agent)
-    agent.kill()
-    deregister_all(leader, agent)
-    start(agent)
-    assert set(services(leader, agent)) == {"other"}
-
-    populate(agent)
-    agent.stop()
-    agent.binary = binary_0_2  # it must be able to read the local state
-    start(agent)
-    leader.output("operator", "upgrade", "finalize")
-    agent.kill()
-    deregister_all(leader, agent)
-    start(agent)
-    assert_only_the_console_was_final(leader, agent)
-
-
 @pytest.fixture
 def clocks(agent, tmp_path):
     created = Clocks(tmp_path)

@@ -17,8 +17,8 @@ LOOKUPS = [
 
 
 @pytest.fixture(params=["current", "previous"])
-def program(request, binary, older_binary):
-    return binary if request.param == "current" else older_binary
+def program(request, binary, previous_binary):
+    return binary if request.param == "current" else previous_binary
 
 
 def register_remote(node, name, port):
@@ -80,7 +80,7 @@ def test_server_returns_to_an_older_data_directory(server, client_agent, tmp_pat
     assert_lookups_wake(node, agent, lambda: register_remote(node, "db", 3))
 
 
-def test_quorum_recovery(cluster, client_agent, program, binary):
+def test_quorum_recovery(cluster, client_agent, program):
     servers = cluster(config={"autopilot": {"server_stabilization_time": "100ms"}})
     agent = client_agent(servers, binary=program)
     register(agent, "kept")
@@ -99,8 +99,7 @@ def test_quorum_recovery(cluster, client_agent, program, binary):
     survivor.output("operator", "recover", f"-data-dir={survivor.data_dir}", "-yes")
     survivor.start()
     until("the services", lambda: set(services(survivor, agent)) == {"kept", "added"})
-    if program == binary:  # the previous release adopts the old status until the next result
-        wait_status(survivor, agent, "service:kept", "critical")
+    wait_status(survivor, agent, "service:kept", "critical")
     wait_status(survivor, agent, "serfHealth", "passing")
 
     for each in others:

@@ -185,26 +185,6 @@ def test_address_stays_lost_after_a_restart(network, setting):
 
 
 @LONG
-def test_record_waits_for_the_upgrade_and_for_the_disk(network, binary_0_2, binary):
-    leader = network.server(config={"upgrade": {"auto_finalize": "never"}}, start=False)
-    leader.binary = binary_0_2
-    leader.start()
-    leader.stop()
-    leader.binary = binary
-    leader.start()
-    agent = start_agent(network, leader, {"advertise_addr": OLD})
-    time.sleep(2 * NOTICE_S)  # the agent would write the file within this time
-    assert not any((node.data_dir / "host-address").exists() for node in (leader, agent))
-    obstacle = agent.data_dir / "host-address.tmp"
-    obstacle.mkdir()
-    leader.output("operator", "upgrade", "finalize")
-    agent.wait_logged("[WARN]", "Cannot save the node's address")
-    wait_address(leader, agent, OLD)
-    obstacle.rmdir()
-    until("the record", (agent.data_dir / "host-address").exists)
-
-
-@LONG
 def test_node_is_critical_while_its_interface_has_lost_the_carrier(network):
     leader = network.server()
     config = {"advertise_addr": OLD, "leave_on_terminate": False}

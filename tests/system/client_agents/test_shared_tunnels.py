@@ -12,12 +12,10 @@ import pytest
 from tests.support.firewall import connections
 from tests.support.gauges import blocked_queries
 from tests.support.harness import client_options, until
-from tests.support.releases import finalize
 from tests.support.slow_link import SlowLink
 from tests.system.client_agents.watches import Requests, assert_woken, watch_paths, write_keys
 from tests.system.datacenters.federation import KEY, settings, wait_federated
 
-OLD_LIMIT = 256  # blocking queries of an agent whose servers do not accept HTTP/2
 COMMON = {"encrypt": KEY, "serving_threads": 1, "performance": {"rpc_hold_timeout": "60s"}}
 
 
@@ -132,30 +130,6 @@ def test_watches_of_another_datacenter_share_one_connection(server, client_agent
         wait_blocked(remote, len(watches))
         until("three connections", lambda: connections_to(remote) == 3)
         assert_woken(remote, watches)
-
-
-@pytest.mark.ci
-@pytest.mark.parametrize("older", ["server", "agent"])
-def test_an_older_release_uses_a_connection_for_each_query(
-    server, client_agent, binary, older_binary, older
-):
-    node = server(binary=older_binary if older == "server" else binary, config=COMMON)
-    host = client_agent(node, binary=older_binary if older == "agent" else binary, config=COMMON)
-    paths = watch_paths(host, OLD_LIMIT + 1)
-    with Requests(host, paths[:-1]) as watches:
-        wait_blocked(node, OLD_LIMIT)
-        assert host.request("GET", paths[-1]).status == 429
-        assert_woken(host, watches)
-    upgraded = node if older == "server" else host
-    upgraded.binary = str(binary)
-    upgraded.restart()
-    if older == "server":
-        until("the reconnection", lambda: len(host.logged("Connected to a server")) > 1)
-        finalize(node)
-        until("the new connection", lambda: len(host.logged("Connected to a server")) > 2)
-    with Requests(host, watch_paths(host, OLD_LIMIT + 1)) as watches:
-        wait_blocked(node, len(watches))
-        assert_woken(host, watches)
 
 
 @pytest.mark.long

@@ -130,23 +130,6 @@ def test_move_is_no_deregistration(leader, client_agent):
         assert len(leader.get("/v1/catalog/service/web")) == 1
 
 
-@pytest.mark.ci
-def test_agent_of_an_older_release_has_no_undo(leader, agent, older_binary):
-    agent.stop()
-    (agent.data_dir / "local-state.bin").unlink()
-    agent.binary = older_binary
-    start(agent)
-    for name in ("web", "old"):
-        register(agent, name)
-    agent.put("/v1/agent/service/deregister/old")
-    wait_synced(agent)
-    assert set(agent.get("/v1/agent/services")) == {"web"}
-    leader.put("/v1/x/deregister", {"Service": "web"})
-    until("the removal", lambda: not agent.get("/v1/agent/services"))
-    assert undo(leader).status == 409
-    assert "services undo" not in str(leader.cli("explain", "web").stdout)
-
-
 @pytest.mark.parametrize("kind", ["console", "timed", "both", "node", "node check"])
 def test_unhealthy_instance_is_never_passing_after_a_stop(leader, agent, kind):
     register(agent, "web")
@@ -343,18 +326,3 @@ def test_lookups_omit_a_rejected_check(leader, agent, service_id):
         assert agent.get("/v1/agent/checks")["disk"]["Status"] == "critical"
         until("equal results", lambda e=expected: passing(agent) == passing(leader) == e)
         assert len(agent.query("web.service.consul").answer) == expected
-
-
-@pytest.mark.ci
-def test_agent_of_a_previous_server(server, client_agent, older_binary):
-    old = server(start=False)
-    old.binary = older_binary
-    old.start()
-    agent = client_agent(old)
-    register(agent, "web")
-    wait_synced(agent)
-    maintain(old)
-    agent.put("/v1/agent/service/maintenance/web?enable=false")
-    assert MAINTENANCE not in checks(old, agent)
-    old.put("/v1/x/deregister", {"Service": "web"})
-    until("the removal", lambda: not agent.get("/v1/agent/services"))

@@ -2,7 +2,6 @@
 
 import pytest
 
-from tests.support import releases
 from tests.support.harness import until
 from tests.system.cluster.histories import (
     CONFIG,
@@ -246,40 +245,6 @@ def test_recovery_can_be_repeated_on_one_survivor(cluster):
     assert owner(first) == "lost"
 
 
-@LONG
-def test_leader_of_release_0_2_overwrites_nothing(cluster, binary_0_2, binary):
-    first, second, third = form(cluster, binary=binary_0_2)
-    lose_writes(first, second, third)
-    first.binary = second.binary = str(binary)
-    recover([first])
-    first.binary = str(binary_0_2)
-    start(first)
-    write(first, "recovered", 60)
-    start(second)
-    second.wait_logged("the leader has a different history")
-    assert second.request("GET", "/v1/kv/owner?consistent").status == 500
-
-
-@LONG
-def test_lost_server_of_release_0_2_is_not_added(cluster, binary_0_2, binary):
-    first, second, third = form(cluster, binary=binary_0_2)
-    lose_writes(first, second, third)
-    first.binary = str(binary)
-    recover([first])
-    start(first)
-    write(first, "recovered", 60)
-    start(second)
-    first.wait_logged("different history and is not admitted", second.name)
-    assert second.request("GET", "/v1/kv/owner").status == 500
-    assert not first.logged("Adding a server")
-    kill(second)
-    second.binary = str(binary)
-    start(second)
-    expect_refusal(second)
-    releases.switch(first, binary_0_2)
-    assert owner(first) == "recovered"
-
-
 def damage_state(node):
     """Change one value in the state file, as a faulty disk would."""
     node.stop()
@@ -350,13 +315,3 @@ def test_disputed_state_is_not_transferred_to_a_third_server(cluster):
     kill(damaged)
     write(first, "decided")
     wait_same_state([first, second])
-
-
-@LONG
-def test_majority_of_release_0_2_decides_about_a_state(cluster, binary_0_2, binary):
-    first, _, damaged = form(cluster, binary=binary_0_2)
-    write(damaged, "intact-value")
-    damaged.binary = str(binary)
-    damage_state(damaged)
-    reveal_damage(first, lambda: not damaged.running)
-    assert damaged.wait_exit() == 1

@@ -54,13 +54,6 @@ def test_refused_servers_wait_even_while_the_cluster_is_down(server, binary, tmp
         assert not node.logged("ootstrapping")
 
 
-@pytest.mark.long
-def test_refused_servers_of_release_0_2_wait(server, binary_0_2):
-    for node in start_pair(server, server(), binary=binary_0_2):
-        node.wait_logged(WAITING, "to add this server")
-        assert node.logged("runs an earlier release") and not node.logged("ootstrapping")
-
-
 def test_bootstrap_continues_when_the_address_accepts_the_servers(server):
     shared = key()
     mistaken = server(start=False, config={"bootstrap_expect": None, **key()})

@@ -5,6 +5,7 @@ tests/packaging/debian/test_rollback.py runs the previous release itself.
 
 import json
 import re
+import shutil
 import signal
 import struct
 import time
@@ -14,12 +15,13 @@ import pytest
 from tests.support.harness import MANAGEMENT_TOKEN, until
 from tests.support.releases import (
     FINALIZE,
-    OLDER_VERSION,
+    PREVIOUS_VERSION,
     STATUS,
     finalize,
-    start_upgraded,
+    previous_commit,
     wait_finalizable,
 )
+from tests.system.storage import archives
 from tests.system.tls import peer_protocol as peer
 
 FILE_VERSION_OFFSET = 12  # in state/checkpoint
@@ -41,9 +43,20 @@ def release_of(node):
     return json.loads(node.output("version", "-format=json"))["Rollcall"]
 
 
+def start_unfinalized(server, config=None):
+    """Start the server s1 on archived data of the previous release, which has ACLs."""
+    config = {"external_probe": False, **(config or {})}
+    node = server(start=False, name="s1", acl=True, config=config)
+    scenario, _ = archives.unpack(previous_commit(), "single-stopped", node.directory)
+    (scenario / "s1").rename(node.data_dir)
+    shutil.rmtree(node.data_dir / "serf")  # other servers then need no encryption key
+    node.start()
+    return node
+
+
 def join(server, first, name, **config):
     config = {"bootstrap_expect": None, "retry_join": [first.server_address], **config}
-    return server(name=name, config=config)
+    return server(name=name, acl=True, config=config)
 
 
 def test_new_cluster_is_finalized(server, client_agent):
@@ -51,7 +64,7 @@ def test_new_cluster_is_finalized(server, client_agent):
     agent = client_agent(node)
     status = agent.get(STATUS)
     assert status["Finalized"] and not status["RollbackPossible"] and not status["WaitingFeatures"]
-    assert checkpoint_version(node) == status["ActiveFeatureVersion"] > OLDER_VERSION
+    assert checkpoint_version(node) == status["ActiveFeatureVersion"] > PREVIOUS_VERSION
     assert status["ClientAgents"] == [{"Release": release_of(node), "Count": 1}]
     assert "is finalized" in agent.output("operator", "upgrade", "finalize")
     assert not node.logged("upgrade is")
@@ -64,18 +77,18 @@ def test_new_cluster_is_finalized(server, client_agent):
 
 
 def test_upgrade_waits_for_the_operator(server):
-    node = start_upgraded(server, acl=True)
+    node = start_unfinalized(server)
     node.put("/v1/kv/key", "value")
     node.restart()
     status = node.get(STATUS)
-    assert (status["ActiveFeatureVersion"], status["RollbackPossible"]) == (OLDER_VERSION, True)
+    assert (status["ActiveFeatureVersion"], status["RollbackPossible"]) == (PREVIOUS_VERSION, True)
     assert status["AutoFinalize"].startswith(("72h", "71h")) and status["WaitingFeatures"]
-    assert gauges(node) == {"active_feature_version": OLDER_VERSION, "pending": 1}
-    assert checkpoint_version(node) == 1
+    assert gauges(node) == {"active_feature_version": PREVIOUS_VERSION, "pending": 1}
+    assert checkpoint_version(node) == PREVIOUS_VERSION
     assert node.get("/v1/status/cluster")["UpgradePending"]
     assert node.logged("The upgrade is not finalized")
     text = node.output("operator", "upgrade", "status")
-    assert re.search(r"Rollback: +possible, to .*8d10c126", text) and release_of(node) in text
+    assert re.search(r"Rollback: +possible, to 0\.4\.0", text) and release_of(node) in text
     assert json.loads(node.output("operator", "upgrade", "status", "-format=json"))["Servers"]
 
     reader = node.create_token('operator = "read"')
@@ -107,7 +120,7 @@ def test_data_of_a_later_release_is_refused_unchanged(server):
 
 
 def test_failed_server_prevents_the_finalization_until_it_has_left(server):
-    first = start_upgraded(server, config={"dead_server_timeout": "1s"})
+    first = start_unfinalized(server, config={"dead_server_timeout": "1s"})
     second, third = (join(server, first, name) for name in ("second", "third"))
     third.kill()
     peers = "/v1/operator/raft/configuration"
@@ -118,17 +131,17 @@ def test_failed_server_prevents_the_finalization_until_it_has_left(server):
         )
     response = second.request("POST", FINALIZE)
     assert response.status == 409 and "third is unreachable" in response.text
-    assert checkpoint_version(first) == 1
+    assert checkpoint_version(first) == PREVIOUS_VERSION
     first.output("force-leave", "third")
     finalize(second)
     until("the follower's version", lambda: second.get(STATUS)["Finalized"])
-    assert checkpoint_version(second) == checkpoint_version(first) > 1
+    assert checkpoint_version(second) == checkpoint_version(first) > PREVIOUS_VERSION
 
 
 @pytest.mark.long
 def test_rollback_is_possible_only_if_every_server_can_roll_back(server):
     slow = {"performance": {"raft_multiplier": 6}, "autopilot": {"server_stabilization_time": "0s"}}
-    first = start_upgraded(server, config=slow)
+    first = start_unfinalized(server, config=slow)
     others = [join(server, first, name, **slow) for name in ("second", "third")]
     until("three voters", lambda: len(first.get("/v1/status/peers")) == 3)
     until("a settled cluster", lambda: first.request("GET", "/v1/status/settled").status == 200)
@@ -148,7 +161,7 @@ def test_rollback_is_possible_only_if_every_server_can_roll_back(server):
     for node in (first, *others):
         until(
             f"the status at {node.name}",
-            lambda node=node: "node1 has started" in node.output("operator", "upgrade", "status"),
+            lambda node=node: "s1 has started" in node.output("operator", "upgrade", "status"),
         )
         assert not node.get(STATUS)["RollbackPossible"]
     finalize(others[0])
@@ -156,21 +169,21 @@ def test_rollback_is_possible_only_if_every_server_can_roll_back(server):
 
 
 def test_server_below_the_active_version_is_refused(server):
-    node = start_upgraded(server)
+    node = start_unfinalized(server)
 
     def response(version):
         with peer.Connection.to(node) as connection:
             return connection.exchange(peer.hello(peer.STREAM, feature_version=version))
 
-    kind, reason = response(OLDER_VERSION - 1)
-    assert kind == peer.REFUSED and b"runs an earlier release" in reason
-    assert response(OLDER_VERSION)[0] == peer.WELCOME
+    assert response(PREVIOUS_VERSION - 1)[0] == peer.REFUSED
+    assert response(PREVIOUS_VERSION)[0] == peer.WELCOME
     finalize(node)
-    assert response(OLDER_VERSION)[0] == peer.REFUSED
+    kind, reason = response(PREVIOUS_VERSION)
+    assert kind == peer.REFUSED and b"runs an earlier release" in reason
 
 
 def test_changed_delay_starts_again(server):
-    node = start_upgraded(server, config={"upgrade": {"auto_finalize": "1h"}})
+    node = start_unfinalized(server, config={"upgrade": {"auto_finalize": "1h"}})
     until(
         "a part of the delay", lambda: node.get(STATUS)["AutoFinalize"] not in ("1h0m0s", "59m59s")
     )
@@ -182,7 +195,7 @@ def test_changed_delay_starts_again(server):
 
 
 def test_every_server_must_permit_the_automatic_finalization(server):
-    first = start_upgraded(server, config={"upgrade": {"auto_finalize": "never"}})
+    first = start_unfinalized(server, config={"upgrade": {"auto_finalize": "never"}})
     second = join(server, first, "second", upgrade={"auto_finalize": "never"})
     wait_finalizable(first)
     first.config["upgrade"]["auto_finalize"] = "0s"

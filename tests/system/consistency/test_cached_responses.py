@@ -14,7 +14,6 @@ from functools import partial
 import pytest
 
 from tests.support.harness import MANAGEMENT_TOKEN, until
-from tests.support.releases import finalize, start_upgraded
 
 NAMES, IDS, CHECK_IDS = ("red", "blue"), ("i1", "i2"), ("c1", "c2", "c3")
 STATUSES = ("passing", "passing", "warning", "critical")
@@ -158,7 +157,6 @@ class Comparison:
         self.server, self.agents, self.members = servers[0], agents, [*servers, *agents]
         self.writer, self.previous = Writer(seed, self.members), {}
         self.token = self.server.create_token(READ_RED)
-        self.requires_new_index = self.requires_current_copies = True
         for member in self.members:
             member.put("/v1/agent/token/default", {"Token": self.token})  # for DNS
 
@@ -171,7 +169,7 @@ class Comparison:
         fresh = read_fresh(member if is_local else self.server, path, token)
         assert cached[:3] == fresh[:3], key
         previous = self.previous.get(key, cached)
-        if self.requires_new_index and cached.body != previous.body and not is_local:
+        if cached.body != previous.body and not is_local:
             assert cached.index > previous.index, (key, previous.body, cached.body)
         self.previous[key] = cached
 
@@ -229,8 +227,7 @@ class Comparison:
             self.writer.write()
             for member in self.members:
                 self.compare(member)
-            if self.requires_current_copies:
-                self.compare_copies()
+            self.compare_copies()
 
 
 def lengths(short, *marks):
@@ -256,18 +253,6 @@ def test_three_servers(cluster, seed, writes):
 def test_client_agent(server, client_agent, seed, writes):
     leader = server(acl=True)
     Comparison(seed, [leader], [start_agent(client_agent, leader)]).run(writes)
-
-
-@lengths(80, pytest.mark.long)
-def test_before_and_after_finalization(server, client_agent, seed, writes):
-    """Earlier feature versions store checks with the previous name of a renamed instance."""
-    leader = start_upgraded(server, acl=True)
-    comparison = Comparison(seed, [leader], [start_agent(client_agent, leader)])
-    comparison.requires_new_index = comparison.requires_current_copies = False
-    comparison.run(writes * 2 // 3)
-    finalize(leader)
-    comparison.requires_new_index = True
-    comparison.run(writes // 3)
 
 
 @pytest.mark.ci

@@ -274,23 +274,6 @@ def test_periods_follow_their_instance(cluster):
 
 
 @pytest.mark.ci
-def test_the_later_end_applies_beside_release_0_2(cluster, binary_0_2):
-    nodes = cluster(start=False)
-    nodes[0].binary = binary_0_2
-    nodes.start()
-    node = nodes[1]
-    for name in "ab":
-        node.put(REGISTER, {"Name": "web", "ID": name})
-    switch(node, "a", True)
-    send(node, Enable=True, Reason="timed", Until=in_hours(1))
-    switch(node, "b", True)
-    send(node, Enable=True, Undo=True, Since=since(send(node)))
-    for each in nodes:
-        checks = each.get("/v1/health/checks/web")
-        assert [(c["Notes"], c["Definition"]) for c in checks] == [("agent", {})] * 2
-
-
-@pytest.mark.ci
 def test_periods_that_change_while_an_agent_is_disconnected(server, client_agent):
     leader = server()
     agent = client_agent(leader)

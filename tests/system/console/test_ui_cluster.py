@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.browser import TIMEOUT_S, element
 from tests.support.harness import MANAGEMENT_TOKEN, until
-from tests.support.releases import start_upgraded
+from tests.support.releases import switch
 from tests.system.console.helpers import timestamp
 from tests.system.console.ui import NO_LEADER, UI_ENABLED, Console, register
 from tests.system.migration.consul_stand_in import ConsulStandIn
@@ -337,9 +337,10 @@ def test_a_migration_shows_its_progress_and_errors(acl_ui, browser, tmp_path):
     browser.wait(f"!{element('.banner.migration')} && !{element('#migration')}")
 
 
-def test_an_upgrade_is_finalized(server, client_agent, module_browser):
+def test_an_upgrade_is_finalized(server, client_agent, module_browser, binary, previous_binary):
     browser = module_browser
-    node = start_upgraded(server, config=UI_ENABLED)
+    node = server(binary=previous_binary, config=UI_ENABLED)
+    switch(node, binary)
     client_agent(node, name="agent")
     release = node.get("/v1/status/cluster")["Servers"][0]["Release"]
     ui = Console(browser, node)
@@ -347,7 +348,7 @@ def test_an_upgrade_is_finalized(server, client_agent, module_browser):
     ui.wait_text("The upgrade is not finalized", ".banner.upgrade")
     revision = node.get("/v1/agent/self")["Config"]["Revision"]
     ui.wait_text(f"{release} {revision}", "table.servers")
-    for text in ("Possible", "In 71 h 59 min", f"1 on {release}", "blocking queries"):
+    for text in ("Possible", "In 71 h 59 min", f"1 on {release}", "Waiting features"):
         ui.wait_text(text, "#upgrade")
     ui.open_dialog("Finalize", "#upgrade")
     confirm(ui, "finalize", "Finalize")

@@ -1,14 +1,11 @@
 """A revocation that a secondary datacenter acknowledges applies there, and only to its object."""
 
 import uuid
-from contextlib import closing
 from types import SimpleNamespace
 
 import pytest
 
-from tests.support.delayed_link import DelayedLink
-from tests.support.harness import MANAGEMENT_TOKEN, Cluster, client_options, until
-from tests.support.releases import switch
+from tests.support.harness import MANAGEMENT_TOKEN, Cluster, client_options
 from tests.system.acl.jwt_login import generate_key, public_key, sign
 from tests.system.datacenters.federation import (
     break_replication,
@@ -171,50 +168,3 @@ def test_an_auth_method_deletes_only_the_tokens_of_its_datacenter(world, key):
     resume_replication(primary, replicas)
     assert is_known(agent, local) and not is_known(agent, remote)
     assert len(agent.get("/v1/acl/binding-rules?authmethod=shared")) == 1
-
-
-@pytest.mark.long
-def test_deletions_apply_before_an_upgrade_is_finalized(server, binary, binary_0_2, key):
-    primary = server(acl=True, config=settings("dc1"))
-    replica = server(start=False, **secondary("dc2", primary))
-    replica.binary = str(binary_0_2)
-    replica.start()
-    replica.config["upgrade"] = {"auto_finalize": "never"}
-    switch(replica, binary)
-    create_method(primary, key, "shared", "global")
-    create_method(replica, key, "shared", "local")
-    remote, reader = log_in(primary, key, "shared"), create_reader(primary)
-    resume_replication(primary, [replica])
-    replica.delete("/v1/acl/auth-method/shared")
-    # The primary would hold the request of the current round for 30 s.
-    until("the replication of the token", lambda: is_known(replica, remote), timeout_s=20)
-
-    break_replication(primary, [replica])
-    assert replica.delete(path_of(reader, "token")) is True
-    assert not can_read(replica, reader)
-
-
-@pytest.mark.long
-def test_expiring_tokens_do_not_stall_replication_before_finalizing(
-    network, binary, binary_0_2
-):
-    primary = network.server(acl=True, config=settings("dc1"))
-    replica = network.server(start=False, **secondary("dc2", primary))
-    replica.binary = str(binary_0_2)
-    del replica.config["allow_unauthenticated_peers"]
-    replica.start()
-    replica.config.update(upgrade={"auto_finalize": "never"}, allow_unauthenticated_peers=True)
-    switch(replica, binary)
-    ttls = (f"{60_000 + 100 * number}ms" for number in range(250))
-    secrets = [primary.put("/v1/acl/token", {"ExpirationTTL": ttl})["SecretID"] for ttl in ttls]
-    wait_known(replica, secrets[-1])
-    until("the first expirations", lambda: not is_known(replica, secrets[10]), timeout_s=90)
-    with closing(DelayedLink(primary, 0.6)):
-        secret = primary.put("/v1/acl/token", {})["SecretID"]
-
-        def is_replicated():
-            replica.put("/v1/kv/busy", b"")  # a write deletes the expired tokens
-            return is_known(replica, secret)
-
-        until("the replication", is_replicated, timeout_s=60)
-        assert is_known(replica, secrets[-1])

@@ -63,7 +63,7 @@ DIARY_PHRASES = [
     r"\b(since|before|until|as of) (revision|commit)\b",
     r"\b(formerly|used to be)\b",
 ]
-# A number such as 0.2.0, but not a part of an IP address.
+# A number such as 0.9.0, but not a part of an IP address.
 RELEASE = r"(?<![\w.])0\.\d\.0(?!\.?\w)"
 CURRENT_RELEASE = re.match(r"rollcall \((.*?)\)", (ROOT / "deploy/debian/changelog").read_text())[1]
 # "feature version 14", or "the feature version is below 15".
@@ -178,24 +178,24 @@ def test_user_pages_describe_the_present():
     ("page", "source", "expected"),
     [
         ("README.md", "The time was\nmeasured in a test with ACLs.", ["in a test", "was measured"]),
-        ("README.md", "Since revision `316b969`, it waits.", ["since revision", "316b969"]),
-        ("README.md", "A sync of release 0.2.0 sends no heartbeats.", ["0.2.0"]),
-        ("README.md", "Run `docker run rollcall:0.2.0`.", ["0.2.0"]),
+        ("README.md", "Since revision `4f7a2c1`, it waits.", ["since revision", "4f7a2c1"]),
+        ("README.md", "A sync of release 0.9.0 sends no heartbeats.", ["0.9.0"]),
+        ("README.md", "Run `docker run rollcall:0.9.0`.", ["0.9.0"]),
         ("README.md", f"Run `docker run rollcall:{CURRENT_RELEASE}`.", []),
         ("README.md", f"It is new in {CURRENT_RELEASE}.", [CURRENT_RELEASE]),
         ("README.md", "Below feature\nversion 14, it is final.", ["feature version 14"]),
         ("README.md", "It has a [feature version](#a) below 15.", ["feature version below 15"]),
         ("README.md", "The feature version rises after 72 hours.", []),
-        ("docs/guides/upgrades.md", "Release 0.2.0 has feature version 13.", []),
+        ("docs/guides/upgrades.md", "Release 0.9.0 has feature version 13.", []),
         ("README.md", "Versions 1.22 and 1.31 are tested, at 10.0.1.0 and 0.0.0.0.", []),
         ("README.md", "`cart-7d9f8b6c5-x2k4q` has `0a000014.addr.consul` and 67108864.", []),
-        ("README.md", "```text\nRevision 0d5caf42\n```", []),
-        ("README.md", "| Release | Revision |\n| New | `0d5caf42` |", ["0d5caf42"]),
-        ("docs/guides/upgrades.md", "From 0.2.0, which is 0d5caf42.", ["0d5caf42"]),
+        ("README.md", "```text\nRevision 9e3b5d70\n```", []),
+        ("README.md", "| Release | Revision |\n| New | `9e3b5d70` |", ["9e3b5d70"]),
+        ("docs/guides/upgrades.md", "From 0.9.0, which is 9e3b5d70.", ["9e3b5d70"]),
         (
             "docs/guides/upgrades.md",
-            "| Release | Revision |\n| 0.2.0 | `0d5caf42` |\n\nSee `bf770c7`.",
-            ["bf770c7"],
+            "| Release | Revision |\n| 0.9.0 | `9e3b5d70` |\n\nSee `c81d6a5`.",
+            ["c81d6a5"],
         ),
     ],
 )

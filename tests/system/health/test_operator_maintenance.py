@@ -313,18 +313,3 @@ def test_stopped_instance_in_maintenance_causes_no_writes(server):
     assert instance.reasons() == [REASON]
     instance.switch("false", "")
     until("the removal", lambda: not instance.checks())
-
-
-def test_maintenance_replaces_the_drain_at_an_older_agent(server, client_agent, binary_0_3):
-    node = server()
-    client = client_agent(node, start=False)
-    client.binary = str(binary_0_3)
-    client.start()
-    instance = Instance(Site([node, node], client), "client")
-    instance.switch("true", DRAIN)
-    instance.site.settle()
-    by_command(instance)
-    instance.site.settle()
-    assert instance.reasons() == [REASON]
-    instance.switch("false", "")
-    until("the end of the maintenance", lambda: not instance.reasons())

@@ -3,7 +3,6 @@
 import pytest
 
 from tests.support.harness import until
-from tests.support.releases import finalize, start_upgraded
 
 HOST = {"Node": "host", "Address": "127.0.9.1"}
 CHECK = {"Node": "host", "CheckID": "up", "Name": "up", "ServiceID": "i1", "Status": "critical"}
@@ -47,7 +46,7 @@ def test_checks_follow_at_a_disconnected_client_agent(server, client_agent):
     assert agent.get("/v1/agent/checks")["service:i1"]["ServiceName"] == "shop"
 
 
-def assert_outdated_check_decides(node, has_new_index):
+def assert_outdated_check_decides(node):
     token = node.create_token(READ_SHOP)
     node.put("/v1/agent/token/default", {"Token": token})
     assert [check["CheckID"] for check in node.get("/v1/health/checks/canary")] == ["up"]
@@ -56,19 +55,8 @@ def assert_outdated_check_decides(node, has_new_index):
     node.put("/v1/catalog/deregister", {"Node": "host", "CheckID": "up"})
     after = node.request("GET", PASSING, token=token)
     assert len(after.json()) == 1
-    assert (after.headers["X-Consul-Index"] != before.headers["X-Consul-Index"]) == has_new_index
+    assert after.headers["X-Consul-Index"] != before.headers["X-Consul-Index"]
     until("the instance in DNS", lambda: node.query("shop.service.consul").answer)
-
-
-@pytest.mark.ci
-@pytest.mark.parametrize("finalized", [False, True])
-def test_a_check_that_an_earlier_version_left_with_the_old_name(server, finalized):
-    node = start_upgraded(server, acl=True)
-    register(node, "canary", Check=CHECK)
-    register(node, "shop")
-    if finalized:
-        finalize(node)
-    assert_outdated_check_decides(node, has_new_index=finalized)
 
 
 @pytest.mark.ci
@@ -78,7 +66,7 @@ def test_a_check_beyond_the_limit_of_one_registration(server):
     for part in (checks[:512], checks[512:], [CHECK]):
         register(node, "canary", Checks=part)
     register(node, "shop")
-    assert_outdated_check_decides(node, has_new_index=True)
+    assert_outdated_check_decides(node)
 
 
 def test_a_node_check_that_names_a_hidden_service_applies_to_every_token(server):

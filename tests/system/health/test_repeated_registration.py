@@ -10,7 +10,6 @@ import pytest
 
 from tests.support.harness import until
 from tests.support.ports import free_ports
-from tests.support.releases import start_upgraded
 
 pytestmark = pytest.mark.ci
 
@@ -50,16 +49,12 @@ def assert_whole_timers(node, repeat):
     until("the timers to expire", all_expired)
 
 
-@pytest.fixture(params=["server", "another server", "client agent", "pending upgrade"])
+@pytest.fixture(params=["server", "another server", "client agent"])
 def path(request, server, cluster, client_agent):
     """The nodes that receive the first and the second registration."""
     if request.param == "another server":
         return cluster(config=CONFIG).followers()
-    if request.param == "pending upgrade":
-        node = start_upgraded(server, config=CONFIG)
-        for entry in node.get("/v1/catalog/service/web"):
-            node.put(f"/v1/agent/service/deregister/{entry['ServiceID']}")
-    elif request.param == "client agent":
+    if request.param == "client agent":
         node = client_agent(server(), config=CONFIG)
     else:
         node = server(config=CONFIG)
@@ -113,9 +108,8 @@ def test_timer_of_an_external_check_restarts(server):
     assert_whole_timers(node, lambda: node.put("/v1/catalog/register", body))
 
 
-@pytest.mark.parametrize("path", ["server", "pending upgrade"], indirect=True)
-def test_restarted_server_counts_from_the_registration(path):
-    node, _ = path
+def test_restarted_server_counts_from_the_registration(server):
+    node = server(config=CONFIG)
     check = refused_check(**TIMER)
     register(node, "web", check)
     time.sleep(1)  # the first probe starts the timer

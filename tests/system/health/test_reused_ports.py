@@ -216,16 +216,6 @@ def test_service_that_a_reboot_restores_needs_a_confirmation(server, client_agen
     web.confirm(agent)
 
 
-def test_older_server_keeps_no_program_critical(cluster, binary_0_3, instance):
-    servers = cluster(start=False)
-    servers[1].binary = str(binary_0_3)
-    servers.start()
-    web = instance(servers[0], servers[2], "web", ADDRESS)
-    web.read(servers[1])
-    web.fail_once()
-    web.wait("passing")
-
-
 @pytest.mark.parametrize("has_agent", [False, True], ids=["server", "client agent"])
 def test_killed_command_ignores_another_program(server, client_agent, start, has_agent):
     node = server(config=CONFIG)
@@ -248,36 +238,3 @@ def test_command_confirms_a_program_that_starts_slowly(server, client_agent, sta
     assert run.signals() == []
     run.signal(signal.SIGUSR1)
     wait_listed(node)
-
-
-@pytest.mark.parametrize("older", ["server", "client agent"])
-def test_command_with_the_previous_release(server, client_agent, binary_0_3, start, older):
-    node = server(start=False)
-    if older == "server":
-        node.binary = str(binary_0_3)
-    node.start()
-    agent = client_agent(node, start=False)
-    if older == "client agent":
-        agent.binary = str(binary_0_3)
-    agent.start()
-    with socket.create_server(("127.0.0.1", 0)) as target:
-        address = target.getsockname()
-        flags = ["-id=web", f"-check-tcp=127.0.0.1:{address[1]}", "-check-interval=1s", "-drain=1s"]
-        run = start(agent, *flags)
-        wait_listed(node)
-    until("the failure", lambda: not listed(node))
-    with socket.create_server(address):
-        wait_listed(node)
-        agent.put("/v1/agent/service/maintenance/web?enable=true&reason=repair")
-        until("the maintenance", lambda: maintenance_reasons(node) == ["repair"])
-        run.signal()
-        run.wait()
-        assert maintenance_reasons(node) == ["repair"]
-        run = start(agent, *flags, port=run.port)
-        run.wait_logged("maintenance")
-        assert maintenance_reasons(node) == ["repair"]
-        agent.put("/v1/agent/service/maintenance/web?enable=false")
-        wait_listed(node)
-        run.signal()  # this stop has a drain
-        run.wait()
-        until("the deregistration", lambda: not instances(node))

@@ -57,9 +57,9 @@ def test_takeover_when_a_server_is_lost_too(network, servers, api, role, failure
     lost.kill()
 
 
-def test_upgrade_and_rollback(server, api, binary, binary_0_2):
-    node = server(binary=binary_0_2)
-    with Sync(node, api.flags, program=binary_0_2):
+def test_upgrade_and_rollback(server, api, binary, previous_binary):
+    node = server(binary=previous_binary)
+    with Sync(node, api.flags, program=previous_binary):
         wait_for_instances(node, EXPECTED)
     with Sync(node, [*api.flags, "-expire-after=5m"], program=binary) as new:
         until("the new status", lambda: status(node).get("ExpireAfter"))
@@ -67,16 +67,9 @@ def test_upgrade_and_rollback(server, api, binary, binary_0_2):
         roll_out(node, api, "old-server")
         switch(node, binary)
         roll_out(node, api, "new-server")
-        until("a heartbeat", lambda: "LastHeartbeat" in status(node))
-        switch(node, binary_0_2)
+        switch(node, previous_binary)
         roll_out(node, api, "rolled-back-server")
         assert node.cli("kubernetes", "status").returncode == 0
     switch(node, binary)
-    with Sync(node, api.flags, program=binary_0_2):
+    with Sync(node, api.flags, program=previous_binary):
         roll_out(node, api, "rolled-back-sync")
-        [session] = node.get("/v1/session/node/k8s-test")
-        node.put(f"/v1/session/destroy/{session['ID']}")  # as at its expiry
-        assert "have expired" in node.output("kubernetes", "status", status=2)
-        node.put("/v1/catalog/deregister", {"Node": "k8s-test", "CheckID": "kubernetes-sync"})
-        until("a healthy status", lambda: node.cli("kubernetes", "status").returncode == 0)
-    assert all(check["ServiceID"] for check in node.get("/v1/health/node/k8s-test"))

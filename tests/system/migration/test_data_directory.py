@@ -460,32 +460,6 @@ def test_a_restart_keeps_newer_registrations_unless_consul_has_run(host, consul,
     assert restart(lambda: shutil.rmtree(consul.path)) == ["outdated"]
 
 
-def test_an_upgrade_and_a_rollback_keep_newer_registrations(
-    server, client_agent, consul, binary, binary_0_2
-):
-    def restart(program):
-        agent.stop()
-        make_older(agent.data_dir / "local-state.bin")
-        outdated.touch()
-        agent.binary = str(program)
-        agent.start()
-        return list(agent.get("/v1/agent/services"))
-
-    leader = server(start=False)
-    leader.binary = binary_0_2
-    leader.start()
-    agent = client_agent(leader, name="host-a", start=False)
-    agent.binary = binary_0_2
-    outdated = consul.service("outdated")
-    migrate(agent, consul)
-    agent.put("/v1/agent/service/deregister/outdated")
-    agent.put("/v1/agent/service/register", {"Name": "newer"})
-    assert restart(binary) == restart(binary_0_2) == ["newer"]
-    consul.service("added")
-    assert sorted(restart(binary)) == sorted(restart(binary_0_2)) == ["added", "outdated"]
-    until("the catalog", lambda: sorted(catalog_services(leader)) == ["added", "outdated"])
-
-
 def test_client_agent_imports_without_servers(server, client_agent, consul):
     consul.service("web-1")
     leader = server(start=False)

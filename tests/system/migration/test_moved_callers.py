@@ -1,14 +1,12 @@
 """Callers on a moved host can use what Consul has confirmed, and cannot starve the mirror."""
 
 import json
-import re
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from tests.support.harness import until
-from tests.support.releases import finalize, switch
 from tests.system.migration.consul_snapshots import CONSUL_TOKEN
 from tests.system.migration.following import (
     CURRENT,
@@ -85,26 +83,6 @@ def test_unknown_tokens_cause_no_request_to_consul(node, consul, agent):
     with ThreadPoolExecutor(40) as pool:
         assert set(pool.map(status, [node, agent] * 20)) == {403}
     assert {secret for _, _, secret in consul.requests} <= {CONSUL_TOKEN, None}
-
-
-@pytest.mark.ci
-def test_an_agent_sends_no_probe_before_the_finalization(
-    server, client_agent, binary_0_2, binary
-):
-    def denial_sends_probe():
-        assert agent.request("PUT", REGISTER, {"Name": "db"}, token=token).status == 403
-        metrics = node.request("GET", "/v1/agent/metrics?format=prometheus").text
-        return re.search(r'_count{method="GET",path="v1_status_leader"} [1-9]', metrics)
-
-    node = server(acl=True, config={"upgrade": {"auto_finalize": "never"}}, start=False)
-    node.binary = binary_0_2
-    node.start()
-    agent = client_agent(node, acl=True, config={"acl": {"tokens": {"agent": node.token}}})
-    token = node.put("/v1/acl/token", WEB)["SecretID"]
-    assert not denial_sends_probe()
-    switch(node, binary)
-    finalize(node)
-    until("the probe", denial_sends_probe)
 
 
 def test_more_watches_than_connections(node, consul, agent):

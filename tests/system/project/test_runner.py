@@ -273,8 +273,7 @@ def test_file_has_a_suite_for_each_of_its_levels(text, levels):
 
 def test_quick_level_does_not_build_the_previous_release(monkeypatch):
     monkeypatch.chdir(ROOT)
-    releases = {"previous", "0.2", "older"}
-    levels = {suite.level for suite in all_suites() if releases & set(suite.builds)}
+    levels = {suite.level for suite in all_suites() if "previous" in suite.builds}
     assert CI in levels and QUICK not in levels
 
 

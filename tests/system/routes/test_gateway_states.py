@@ -130,13 +130,3 @@ def test_a_hold_does_not_hide_a_stopped_gateway(watch):
     assert states(node)["stopped"] == "outdated"
     start("stopped", "-share=30%", target="nginx", service=None)
     wait_state(node, "stopped", "current")
-
-
-@pytest.mark.ci
-def test_older_release_accepts_the_reports(server, binary, older_binary, tmp_path):
-    node = server(binary=older_binary)
-    publish(node, "/kept")
-    node.binary = str(binary)  # only the command is new
-    for start in watcher_factory(node, tmp_path):
-        start("edge")
-        wait_state(node, "edge", "current")

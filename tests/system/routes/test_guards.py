@@ -1,14 +1,10 @@
 """Versions with different routes: guards, and instances without a share."""
 
-import random
 import urllib.parse
 
 import pytest
 
 from tests.support.harness import until
-from tests.support.releases import finalize
-from tests.system.routes.release_fleet import Fleet
-from tests.system.routes.release_model import TAGS, random_versions
 from tests.system.routes.sample_services import register
 from tests.system.status.problems import wait_problem
 
@@ -283,43 +279,3 @@ def test_manual_preview_needs_the_scopes_of_production_for_each_method(server, c
     assert errors(node) == ""
     start(node, "v2", "POST /admin/* host=shop.test scopes=a", f"GET /* {preview}")
     assert errors(node) == ""
-
-
-@pytest.mark.ci
-def test_guards_and_previews_wait_for_the_feature_version(server, binary, binary_0_3):
-    node = server(binary=binary_0_3)
-    start(node, "v1", PROTECTED)
-    split(node, v1=100, v2=0)
-    start(node, "v2", "/* auth=none", revision=1)
-    node.binary = str(binary)
-    preview = ("routes", "preview", "shop", "v2", "p.test")
-    assert "newer release" in node.output(*preview, status=1)
-    node.restart()
-    start(node, "v2", "/* auth=none", "/new auth=none", revision=1)
-    assert "upgrade finalize" in node.output(*preview, status=1)
-    assert served(node, "/x") == "v1", "all servers must compute the same routes"
-
-    finalize(node)
-    until("the new rules", lambda: served(node, "/x") == "login v1")
-
-
-@pytest.mark.ci
-def test_both_releases_merge_equally_until_finalized(cluster, binary, binary_0_3, seed):
-    def routes_of(node):
-        return [node.get(f"/v1/routes{path}?stale") for path in ("", "/errors")]
-
-    nodes = cluster(binary=binary_0_3)
-    nodes[2].binary = str(binary)
-    nodes[2].restart()
-    nodes.leader()
-    ports = {tag: range(8010 + 10 * i, 8012 + 10 * i) for i, tag in enumerate(TAGS)}
-    rng = random.Random(seed)
-    for _ in range(8):
-        fleet = Fleet(nodes[2], rng, random_versions(rng, subsets=True), ports)
-        fleet.start()
-        for _ in range(25):
-            fleet.state = fleet.read()
-            rng.choice([fleet.start, fleet.change_split, fleet.maintain, fleet.change_check])()
-            until("equal routes", lambda: routes_of(nodes[0]) == routes_of(nodes[2]))
-        fleet.state = fleet.read()
-        fleet.clear()

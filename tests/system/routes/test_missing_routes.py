@@ -45,7 +45,6 @@ def start(server, binary, tmp_path):
     with contextlib.ExitStack() as stack:
 
         def run(node, token=...):
-            node.binary = binary  # for the commands, also if the server is an older release
             args = ["-watch", "-gateway=file", f"-out={tmp_path / 'routes.conf'}", "nginx"]
             watcher = Watcher([binary, "routes", "render", *args], tmp_path, node.cli_env(token))
             stack.enter_context(contextlib.closing(watcher)).start()
@@ -60,22 +59,6 @@ def start(server, binary, tmp_path):
 
 def deny(kind):
     return f'{kind} "shop" {{ policy = "deny" }}'
-
-
-@pytest.mark.parametrize("kind", ["service", "node"])
-def test_older_release(server, start, older_binary, kind):
-    node = populate(server(acl=True, binary=older_binary))
-    grant = Grant(node, ALL, "")
-    gateways = start(node, grant.secret)
-    grant.update("policy", Rules=deny(kind))
-    gateways.wait_held(f'lost {kind}:read for "shop"')
-    publish(node, "web", NEW)
-    if kind == "service":
-        until("sync to update the other service", lambda: gateways.have(NEW)[1])
-        assert all(gateways.have(SHOP))
-    deregister(node, "shop")
-    gateways.wait_current()
-    until("the real removal", lambda: not any(gateways.have(SHOP)))
 
 
 def test_restore_of_a_snapshot_from_before_the_grant(server, start):

@@ -5,8 +5,6 @@ import urllib.parse
 
 import pytest
 
-from tests.support.harness import until
-from tests.support.releases import finalize, start_upgraded
 from tests.system.routes.import_cases import router, service
 from tests.system.routes.protected_cases import random_cases, register_case
 from tests.system.routes.sample_services import register
@@ -378,13 +376,3 @@ def test_plugin_that_restricts_access_closes_the_route_in_other_gateways(node):
     publish(node, "shop", "/*")
     assert match(node, "/A/")["Route"]["ID"] == "a"
     assert "fault-injection" not in node.request("GET", "/v1/routes/render/apisix-json").text
-
-
-@pytest.mark.ci
-def test_rejected_route_closes_its_path_at_the_finalization(server):
-    node = start_upgraded(server)
-    publish(node, "shop", "/shop/*", "/shop/a/* auth=required timout=3s", "/shop/b scopes=b")
-    assert access(node, "/shop/B") == "shop login b"
-    assert access(node, "/shop/a/x") == "shop"
-    finalize(node)
-    until("the closed route", lambda: access(node, "/shop/a/x") == "closed")

@@ -4,9 +4,6 @@ import base64
 import json
 from concurrent.futures import ThreadPoolExecutor
 
-import pytest
-
-from tests.support.releases import finalize, switch
 from tests.system.routes.split_weights import KEY, SERVICE, SPLIT, document, register
 from tests.system.routes.test_splits import split, with_canary
 
@@ -75,34 +72,3 @@ def test_the_option_must_be_a_boolean(server):
             response = node.request("PUT", path, body)
             assert response.status in (400, 409) and "true or false" in response.text
     assert node.request("GET", SPLIT).status == 404
-
-
-@pytest.mark.ci
-def test_the_option_waits_for_the_feature_version(server, binary, binary_0_3):
-    node = with_canary(server(binary=binary_0_3))
-    node.binary = str(binary)
-    arguments = ("-lookups", SERVICE, "stable=95", "canary=5")
-    assert "applies only to gateways" in split(node, *arguments, status=1)
-    split(node, "-lookups=false", SERVICE, "stable=100", "canary=0")
-    assert "is unchanged" in split(node, *arguments, status=1)
-    node.put(f"/v1/kv/{KEY}", document(stable=100, canary=0) | {"Lookups": True})
-
-    switch(node, binary)
-    assert stored(node) == ([100, 0], False)
-    for path, body in writes(document(stable=100) | {"Lookups": True}):
-        assert "upgrade finalize" in node.request("PUT", path, body).text
-    split(node, SERVICE, "stable=90", "canary=10")
-    finalize(node)
-    assert stored(node) == ([90, 10], False)
-    assert APPLIES in split(node, *arguments)
-
-
-@pytest.mark.ci
-def test_an_invalid_split_is_reported_and_keeps_its_option(server, binary, older_binary):
-    node = with_canary(server(binary=older_binary))
-    node.put(f"/v1/kv/{KEY}", document(stable=90) | {"Lookups": True})
-    switch(node, binary)
-    finalize(node)
-    assert "Lookups ignore it" in split(node, SERVICE)
-    assert len(node.get(f"/v1/health/service/{SERVICE}?passing")) == 2
-    assert APPLIES in split(node, SERVICE, "stable=100")

@@ -134,35 +134,6 @@ def test_restore_announces_splits_from_a_pipe(server, path):
 
 
 @pytest.mark.ci
-def test_restore_at_a_server_without_the_dry_run(server, binary, binary_0_3, tmp_path):
-    node = with_blue_and_green(server(binary=binary_0_3))
-    node.put("/v1/kv/large", os.urandom(400_000))
-    node.output("snapshot", "save", tmp_path / "backup")
-    set_split(node, blue=0, green=100)
-    node.binary = str(binary)  # for the commands
-    output = node.output("snapshot", "restore", "-dry-run", tmp_path / "backup", status=1)
-    assert "needs a newer release" in output
-    assert weights(node) == {9001: 1}
-    assert "Restored snapshot" in node.output("snapshot", "restore", tmp_path / "backup")
-    assert weights(node) == {8001: 1}
-
-
-@pytest.mark.ci
-def test_previous_release_applies_a_skipped_split(cluster, binary_0_3, tmp_path):
-    old, new = servers = cluster(size=2, start=False)
-    old.binary = str(binary_0_3)
-    servers.start()
-    until("splits", lambda: new.request("PUT", SPLIT + "?force", document(blue=100)).status == 200)
-    with_blue_and_green(new).output("snapshot", "save", tmp_path / "backup")
-    switch_to_green(new)
-    assert "splits skipped" in new.output("snapshot", "restore", tmp_path / "backup")
-    path = f"/v1/kv/{KEY}?stale"
-    until("the restore", lambda: "Restored a snapshot" in old.log())
-    assert old.get(path) == new.get(path)
-    until("the routes", lambda: weights(old) == {9001: 1})
-
-
-@pytest.mark.ci
 def test_nginx_of_the_guide_keeps_a_dry_run_off_its_disk(server, tmp_path):
     node, (port,) = server(), free_ports(1)
     node.put("/v1/kv/large", os.urandom(400_000))

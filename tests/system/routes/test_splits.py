@@ -6,7 +6,6 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from tests.support.harness import until
-from tests.support.releases import finalize
 from tests.system.routes.split_weights import (
     KEY,
     SERVICE,
@@ -223,29 +222,3 @@ def test_a_gateway_that_misses_a_split_is_named(server, tmp_path):
         assert "stopped (" in late and "running (" not in late
         wait_state(node, "stopped", "outdated")
         assert "stopped (outdated)" in split(node, SERVICE)
-
-
-@pytest.mark.long
-def test_splits_wait_for_the_feature_version(server, binary, older_binary):
-    node = with_canary(server(binary=older_binary))
-    node.put(f"/v1/kv/{KEY}", document(stable=100, canary=0))
-    node.put("/v1/kv/routes/broken/_split", document(stable=90))
-    node.put("/v1/routes/service/broken/a", "/broken/*")
-    node.binary = str(binary)
-    assert "newer release" in split(node, SERVICE, "stable=100", status=1)
-    node.restart()
-    assert "upgrade finalize" in split(node, SERVICE, "stable=100", status=1)
-    assert len(weights(node, query=f"service={SERVICE}")) == 2
-    before = int(render(node).headers["X-Consul-Index"])
-
-    finalize(node)
-    assert weights(node, query=f"service={SERVICE}") == {8001: 1}
-    assert int(render(node, query=f"service={SERVICE}").headers["X-Consul-Index"]) > before
-    until("one error", lambda: len(node.get("/v1/routes/errors")) == 1)
-    assert "not to 90" in node.get("/v1/routes/errors")[0]["Error"]
-    for method, path in (("GET", "/v1/routes/render/nginx"), ("POST", "/v3/discovery:clusters")):
-        response = node.request(method, path, {})
-        assert response.status == 500 and "The split of broken is invalid" in response.text
-    wait_problem(node, "split_unmet", Subject="broken")
-    split(node, "-delete", "broken")
-    render(node)

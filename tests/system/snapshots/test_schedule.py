@@ -134,7 +134,6 @@ def test_server_of_a_new_cluster_uses_a_subdirectory(server, tmp_path):
 
 
 def test_mixed_and_damaged_files_do_not_end_the_protection(server, tmp_path):
-    """Release 0.2.0 saves the snapshots of both clusters in one directory."""
     lost, new, directory = server(), server(), tmp_path / "backups"
     directory.mkdir()
     lost.output("snapshot", "save", directory / "consul-2.snap")

@@ -97,36 +97,6 @@ def test_an_unchecked_certificate_does_not_prevent_a_restart(server, client_agen
     assert is_settled(node)
 
 
-def test_the_certificate_of_an_earlier_release_is_checked(
-    server, client_agent, binary_0_2, pki
-):
-    node = server(config=tls(pki, pki.server))
-    pair = short_lived(pki)
-    agent = client_agent(node, name="host", binary=binary_0_2, config=tls(pki, pair))
-    assert "needs a restart" in wait_problem(node, "cannot_reconnect", Node="host")["Cause"]
-    assert not is_settled(node)
-    renew(pki, pair)
-    agent.restart()
-    wait_healthy(node)
-
-
-def test_a_renewed_certificate_of_an_earlier_release_is_no_problem(
-    server, client_agent, binary_0_2, pki, tmp_path
-):
-    clocks = Clocks(tmp_path)
-    node = server(config=tls(pki, pki.server), env=clocks.env)
-    pair = pki.sign("daily", names="DNS:client.dc1.consul", days=(-1, 1))
-    agent = client_agent(node, name="host", binary=binary_0_2, config=tls(pki, pair))
-    wait_problem(node, "certificate_expiring", Node="host")
-    renew(pki, pair)
-    agent.reload()
-    clocks.shift(wall_s=86400 - 200)
-    until("a new handshake", lambda: len(agent.logged("Connected to a server")) == 2)
-    clocks.shift(wall_s=2 * 86400)
-    wait_healthy(node)
-    assert is_settled(node) and not node.logged("serfHealth", "critical")
-
-
 @pytest.mark.parametrize("automatic", [False, True])
 def test_an_expired_ca_of_an_agent_prevents_a_restart(
     server, client_agent, pki, tmp_path, automatic

@@ -8,6 +8,7 @@ import pytest
 
 from tests.support.harness import until
 from tests.support.pki import ExtendedPki
+from tests.support.releases import PREVIOUS_VERSION
 from tests.system.cluster.histories import (
     CONFIG,
     kill,
@@ -81,7 +82,7 @@ def test_an_old_release_is_named_but_a_port_scan_is_not(server, pki):
         with socket.create_connection((scanned.host, scanned.server_port)) as scan:
             scan.sendall(b"GET / HTTP/1.1\r\n\r\n")
         with peer.Connection.to(node) as connection:
-            connection.exchange(peer.hello(peer.PEER, feature_version=12))
+            connection.exchange(peer.hello(peer.PEER, feature_version=PREVIOUS_VERSION))
         return any("earlier release" in cause for cause in causes(node, "server_rejected"))
 
     until("the old release", is_named, interval_s=0.2)

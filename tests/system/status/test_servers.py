@@ -161,15 +161,13 @@ def test_the_state_is_reported_before_and_after_it_is_full(server):
     node.wait_logged("Problem resolved: condition=state_full")
 
 
-def test_an_upgrade_is_listed_until_it_is_finalized(cluster, binary, binary_0_2):
-    servers = cluster(size=2, binary=binary_0_2)
+def test_an_upgrade_is_listed_until_it_is_finalized(cluster, binary, previous_binary):
+    servers = cluster(size=2, binary=previous_binary)
     first, second = servers
     first.binary = str(binary)
     first.restart()
     wait_problem(first, "mixed_releases", Severity="notice")
     until("only notices", lambda: first.cli("status").returncode == 0)
-    assert f"client agents: {second.name}" in first.output("status")
-    first.output("status", f"-http-addr={second.http_address}", status=2)
 
     second.binary = str(binary)
     second.restart()

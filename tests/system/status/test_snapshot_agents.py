@@ -10,7 +10,6 @@ import pytest
 
 from tests.support.clock_shim import Clocks, pass_time
 from tests.support.harness import until
-from tests.support.releases import finalize, switch
 from tests.system.migration.consul_stand_in import ConsulStandIn
 from tests.system.migration.following import follow
 from tests.system.status.problems import problems, wait_healthy, wait_problem, wait_resolved
@@ -227,19 +226,3 @@ def test_reports_continue_during_a_migration(server, tmp_path):
         follow([node], consul)
         report(node, "other", Error="full")
         wait_problem(node, "backup_failed", Subject="other")
-
-
-@pytest.mark.ci
-def test_an_agent_reports_after_the_servers_upgrade(
-    server, binary, binary_0_3, start_agent, tmp_path
-):
-    node = server(binary=binary_0_3, acl=True)
-    start_agent(node, "-interval=1h", f"-token={node.create_token(SAVE_RULES)}")
-    until("a snapshot", lambda: "Saved snapshot" in (tmp_path / "agent.log").read_text())
-    assert "older than 0.4.0" in (tmp_path / "agent.log").read_text()
-    switch(node, binary)
-    assert "finalize" in run_job(node, tmp_path / "job")
-    assert reports(node) == {}
-    finalize(node)
-    until("the repeated report", lambda: reports(node), timeout_s=330)
-    wait_saved(node)

@@ -4,7 +4,6 @@ import pytest
 
 from tests.support.gauges import metric
 from tests.support.harness import MANAGEMENT_TOKEN, until
-from tests.support.releases import finalize, switch
 from tests.support.xds_client import ASSIGNMENT, LISTENER, StreamEndedError, XdsConnection, with_xds
 from tests.system.status.problems import problems, wait_counted, wait_problem, wait_resolved
 
@@ -156,29 +155,3 @@ def test_a_stream_is_a_consumer_and_follows_only_a_split_for_lookups(node, agent
         ]
         node.output("routes", "split", "-lookups", "orders")
         stream.wait("orders", lambda assignment: assignment.ports == [9001])
-
-
-def test_streams_are_http_consumers_until_the_upgrade_is_finalized(
-    cluster, client_agent, binary, binary_0_3
-):
-    servers = cluster(size=2, binary=binary_0_3)
-    old, new = servers
-    register(old, "orders-1")
-    new.config = with_xds(new.config)
-    switch(new, binary)
-    agent = client_agent(old, config=with_xds({"advertise_addr": "127.0.0.7"}))
-
-    def look_up():
-        for each in (new, agent):
-            with XdsConnection(each) as connection:
-                connection.stream().wait("orders")
-
-    def protocols(node):
-        look_up()
-        return sorted(how for _, how in consumers(node))
-
-    until("both consumers", lambda: protocols(old) == ["http", "http"])
-    assert old.get("/v1/x/list/readers?service=orders")["Lookups"]["Complete"]
-    switch(old, binary)
-    finalize(new)
-    until("both xDS consumers", lambda: protocols(old).count("xds") == 2)
