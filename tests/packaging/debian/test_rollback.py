@@ -254,7 +254,7 @@ def test_previous_release_before_and_after_the_finalization(
     old.wipe()
     old.binary = str(previous_binary)
     old.start(wait=False)
-    old.wait_logged("but the cluster uses version", "install Rollcall")
+    old.wait_logged("but the cluster needs version", "install Rollcall")
     old.wait_listening()
     assert old.get("/v1/status/leader") == ""
     assert servers.leader(among=upgraded).get(STATUS)["Finalized"]

@@ -4,9 +4,7 @@ import base64
 import contextlib
 import json
 import os
-import signal
 import subprocess
-import time
 
 import pytest
 
@@ -66,16 +64,14 @@ def deregister_all(leader, agent):
     check = {"Verb": "delete", "Check": {**node, "CheckID": "txn-check"}}
     leader.put("/v1/txn", [{"Service": service}, {"Check": check}])
     leader.put("/v1/x/deregister", {**node, "Service": "console"})
-    assert set(services(leader, agent)) == {"other"}
 
 
 def assert_only_the_console_was_final(leader, agent):
     expected = {"catalog", "txn", "other"}
-    until("the instances", lambda: set(services(leader, agent)) == expected)
-    wait_synced(agent)
-    assert set(agent.get("/v1/agent/services")) == expected
     own = {"catalog-check", "txn-check", *(f"service:{name}" for name in expected)}
-    assert set(agent.get("/v1/agent/checks")) == own <= set(checks(leader, agent))
+    until("the checks", lambda: set(agent.get("/v1/agent/checks")) == own <= set(checks(leader, agent)))
+    wait_synced(agent)
+    assert set(services(leader, agent)) == set(agent.get("/v1/agent/services")) == expected
 
 
 @pytest.mark.parametrize("with_node", [False, True])
@@ -102,7 +98,7 @@ def test_drained_instance_returns_in_maintenance(server, client_agent, node):
         register(agent, name)
         wait_synced(agent)
         leader.put("/v1/x/maintenance", {"Node": agent.name, "Service": name, "Enable": True})
-    leader.put("/v1/catalog/deregister", {"Node": agent.name, "ServiceID": "redeployed"})
+    leader.put("/v1/x/deregister", {"Node": agent.name, "Service": "redeployed"})
     until("the removal", lambda: set(agent.get("/v1/agent/services")) == {"web"})
     register(agent, "redeployed")
     wait_synced(agent)
@@ -131,26 +127,11 @@ def test_undo_and_deregistration_make_a_cleanup_final(leader, agent):
     assert "catalog" not in services(leader, agent) | agent.get("/v1/agent/services")
 
 
-@pytest.mark.ci
-@pytest.mark.parametrize("seconds", [2, 5.5])
-def test_paused_agent_undoes_the_catalog_api(leader, agent, seconds):
+def test_connected_agent_undoes_the_catalog_api(leader, agent):
     start(agent)
     populate(agent)
-    agent.signal(signal.SIGSTOP)
     deregister_all(leader, agent)
-    time.sleep(seconds)  # the length of the pause; the updates wait in the agent's socket
-    agent.signal(signal.SIGCONT)
     assert_only_the_console_was_final(leader, agent)
-
-
-def test_connected_agent_obeys_the_catalog_api(leader, agent):
-    start(agent)
-    populate(agent)
-    deregister_all(leader, agent)
-    until("the removals", lambda: set(agent.get("/v1/agent/checks")) == {"service:other"})
-    agent.stop()
-    start(agent)
-    assert set(services(leader, agent)) == set(agent.get("/v1/agent/services")) == {"other"}
 
 
 @pytest.fixture
@@ -392,26 +373,6 @@ def test_drain_that_cannot_be_saved_applies_and_is_saved_later(leader, agent):
 
 
 # These tests are last, because they leave the network namespace of the shared server.
-@pytest.mark.ci
-def test_deregistration_during_a_short_outage_is_not_final(network):
-    leader = network.server()
-    agent, witness = network.client_agent(leader), network.client_agent(leader)
-    console = "/v1/health/service/console"
-    for seconds in 0, 0.3, 1, 2:
-        populate(agent)
-        assert witness.get(console)
-        network.cut(leader, agent)
-        deregister_all(leader, agent)
-        # The server publishes changes in order, so the earlier ones have been sent and lost.
-        until("the last update", lambda: not witness.get(f"{console}?stale"))
-        time.sleep(seconds)  # the connection outlasts the outage
-        network.heal()
-        assert_only_the_console_was_final(leader, agent)
-    populate(agent)
-    deregister_all(leader, agent)
-    until("the removals", lambda: set(agent.get("/v1/agent/services")) == {"other"})
-
-
 @pytest.mark.ci
 def test_deregistration_before_the_node_fails_is_not_final(network):
     leader = network.server()

@@ -50,6 +50,7 @@ def hello(purpose, nonce=b"", datacenter="dc1", feature_version=255):
         nonce or bytes(32),
         string(""),
         struct.pack("<16xB", feature_version),
+        string("9.9.9"),
     ]
     return frame(HELLO, b"".join(fields))
 

@@ -27,7 +27,7 @@ static struct wan_member *admit(const char *datacenter, const char *name)
 {
     const struct wan_hello hello = hello_of(datacenter, name);
     struct wan_member *member = directory_admit(&directory, &hello, NULL);
-    directory_confirm(&directory, false);
+    member->evidence = WAN_CONFIRMED;
     return member;
 }
 
