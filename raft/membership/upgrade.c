@@ -77,7 +77,8 @@ static uint8_t upgrade_common_version(const struct repl *repl)
         if (members->servers[i].id != repl->options.id) {
             const struct peer *peer = peers_find(repl->peers, members->servers[i].id);
             const bool is_known = peer != NULL && peer->has_hello;
-            common = MIN(common, is_known ? peer->hello.rules : (uint8_t)FEATURE_FLOOR);
+            const uint8_t version = is_known ? peer->hello.rules : (uint8_t)FEATURE_FLOOR;
+            common = MIN(common, version);
         }
     }
     return common;
