@@ -62,8 +62,8 @@ static void marks_put(struct reg *r,
                       bool is_conditional)
 {
     struct reg_node node;
-    if (r->feature_version < FEATURE_AGENT_REMOVALS || !marks_entry_has_agent(r, entry) ||
-        !handover_is_client_node(r, entry->node) || !rows_find_node(r, entry->node, &node)) {
+    if (!marks_entry_has_agent(r, entry) || !handover_is_client_node(r, entry->node) ||
+        !rows_find_node(r, entry->node, &node)) {
         return;
     }
     const bool is_service = entry->service_id.len > 0;
@@ -89,12 +89,10 @@ void agent_marks_add(struct reg *r, const struct reg_deregister *entry, enum reg
 
 void agent_marks_add_conditional(struct reg *r, const struct reg_deregister *entry)
 {
-    marks_put(r, entry, REG_MARK_DEREGISTERED, r->feature_version >= FEATURE_CONDITIONAL_REMOVALS);
+    marks_put(r, entry, REG_MARK_DEREGISTERED, true);
 }
 
 void agent_marks_expire(struct reg *r)
 {
-    if (r->feature_version >= FEATURE_AGENT_REMOVALS) {
-        expiring_collect(r, &marks_set, MARKS_EXPIRED_AT_ONCE);
-    }
+    expiring_collect(r, &marks_set, MARKS_EXPIRED_AT_ONCE);
 }

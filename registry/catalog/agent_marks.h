@@ -1,12 +1,11 @@
 /* Marks tell a client agent what others did with its services and checks.
  *
  * A missing record is no evidence of a deregistration, because a recovery can lose a write. An
- * unexpected record is no evidence of an undo either. From FEATURE_AGENT_REMOVALS on, both actions
- * therefore leave a mark. Each entry has at most one, and an agent's own commands leave none.
+ * unexpected record is no evidence of an undo either. Both actions therefore leave a mark. Each
+ * entry has at most one, and an agent's own commands leave none.
  *
- * From FEATURE_CONDITIONAL_REMOVALS on, the catalog API leaves a *conditional* mark. It applies
- * only if the agent was connected at its index. Earlier releases do not find it, because it has
- * another hash. They delete the entry if they see its removal, which has almost the same result.
+ * The catalog API leaves a *conditional* mark. It applies only if the agent was connected at its
+ * index.
  *
  * Marks belong to a node ID, and outlive the node. They identify an entry by a hash, because other
  * agents that subscribe to the node receive them too. */

@@ -91,8 +91,7 @@ static void rejoin_write(struct rejoin_scan *scan,
 
 void rejoin_save(struct reg *r, const struct reg_node *node)
 {
-    if (r->feature_version < FEATURE_AGENT_REMOVALS || node->id.len == 0 ||
-        !handover_is_client_node(r, node->name)) {
+    if (node->id.len == 0 || !handover_is_client_node(r, node->name)) {
         return;
     }
     struct rejoin_scan services = {.r = r};
@@ -113,7 +112,7 @@ static bool rejoin_take(struct reg *r,
     struct reg_node node;
     struct key key;
     struct expiring_row row;
-    if (r->feature_version < FEATURE_AGENT_REMOVALS || !rows_find_node(r, node_name, &node) ||
+    if (!rows_find_node(r, node_name, &node) ||
         !expiring_find(r->tx, expiring_key(&key, set, node.id, id), &row)) {
         return false;
     }
@@ -133,8 +132,7 @@ bool rejoin_awaits(struct reg *r, const struct reg_service *service)
     struct reg_node node;
     struct key key;
     struct expiring_row row;
-    return r->feature_version >= FEATURE_AGENT_REMOVALS && rejoin_is_from_agent(service) &&
-           rows_find_node(r, service->node, &node) &&
+    return rejoin_is_from_agent(service) && rows_find_node(r, service->node, &node) &&
            expiring_find(r->tx, expiring_key(&key, &rejoin_indexes, node.id, service->id), &row);
 }
 
@@ -164,8 +162,7 @@ static void rejoin_restore_check(struct reg *r,
     if (rejoin_take(r, set, node, id, &record)) {
         const bool exists = rows_find_check(r, node, id, &check);
         stored_must(reg_check_decode(buf_slice(&record), &check), "check");
-        const bool gets_own_slot = r->feature_version >= FEATURE_MAINTENANCE_PERIODS &&
-                                   reg_maintenance_period(&check).len > 0;
+        const bool gets_own_slot = reg_maintenance_period(&check).len > 0;
         if ((!exists || gets_own_slot) && slice_eq(check.service_id, service_id) &&
             !reg_maintenance_has_expired(&check, age_entry_time(r))) {
             struct reg_result unused = {.ok = true};
@@ -184,10 +181,8 @@ static void rejoin_each_maintenance_id(
     struct slice service_id,
     void (*visit)(struct reg *r, struct slice node, struct slice id, struct slice service_id))
 {
-    const unsigned slots =
-        r->feature_version >= FEATURE_MAINTENANCE_PERIODS ? REG_MAINTENANCE_SLOTS : 1;
     struct buf id = BUF_INIT;
-    for (unsigned slot = 0; slot < slots; slot++) {
+    for (unsigned slot = 0; slot < REG_MAINTENANCE_SLOTS; slot++) {
         visit(r, node, reg_maintenance_id(&id, service_id, slot), service_id);
     }
     buf_reset(&id);
@@ -262,16 +257,15 @@ static void rejoin_discard_deleted(struct reg *r,
 void rejoin_save_instance(struct reg *r, struct slice node, struct slice service_id)
 {
     struct reg_service service;
-    if (r->feature_version >= FEATURE_CONDITIONAL_REMOVALS && service_id.len > 0 &&
-        rows_find_service(r, node, service_id, &service) && rejoin_is_from_agent(&service) &&
-        handover_is_client_node(r, node)) {
+    if (service_id.len > 0 && rows_find_service(r, node, service_id, &service) &&
+        rejoin_is_from_agent(&service) && handover_is_client_node(r, node)) {
         rejoin_each_maintenance_id(r, node, service_id, rejoin_save_deleted);
     }
 }
 
 void rejoin_save_maintenance(struct reg *r, struct slice node, struct slice service_id)
 {
-    if (r->feature_version >= FEATURE_DRAIN_YIELDS && handover_is_client_node(r, node)) {
+    if (handover_is_client_node(r, node)) {
         rejoin_each_maintenance_id(r, node, service_id, rejoin_save_unseen);
     }
 }
@@ -280,7 +274,7 @@ void rejoin_restore_maintenance(struct reg *r, const struct reg_register *c)
 {
     const bool has_instance =
         (c->flags & REG_REG_SERVICE) != 0 && rejoin_is_from_agent(&c->service);
-    if (has_instance && r->feature_version >= FEATURE_CONDITIONAL_REMOVALS) {
+    if (has_instance) {
         const bool is_kept = (c->flags & REG_REG_KEPT_BY_AGENT) != 0;
         rejoin_each_maintenance_id(r, c->node.name, c->service.id,
                                    is_kept ? rejoin_restore_deleted : rejoin_discard_deleted);
@@ -298,11 +292,7 @@ void rejoin_restore_maintenance(struct reg *r, const struct reg_register *c)
 
 void rejoin_expire(struct reg *r)
 {
-    if (r->feature_version >= FEATURE_AGENT_REMOVALS) {
-        expiring_collect(r, &rejoin_indexes, REJOIN_EXPIRED_AT_ONCE);
-        expiring_collect(r, &rejoin_checks, REJOIN_EXPIRED_AT_ONCE);
-    }
-    if (r->feature_version >= FEATURE_CONDITIONAL_REMOVALS) {
-        expiring_collect(r, &rejoin_deleted, REJOIN_EXPIRED_AT_ONCE);
-    }
+    expiring_collect(r, &rejoin_indexes, REJOIN_EXPIRED_AT_ONCE);
+    expiring_collect(r, &rejoin_checks, REJOIN_EXPIRED_AT_ONCE);
+    expiring_collect(r, &rejoin_deleted, REJOIN_EXPIRED_AT_ONCE);
 }

@@ -1,8 +1,8 @@
 /* The state that a client agent's node gets back when the agent rejoins. For registry/ only.
  *
- * The node of a stopped agent is removed, and the agent later registers its instances again. From
- * FEATURE_AGENT_REMOVALS on, two things are saved for that under the node's ID: maintenance checks,
- * and the CreateIndex of each instance, which decides whose routes and gateway settings apply. */
+ * The node of a stopped agent is removed, and the agent later registers its instances again. Two
+ * things are saved for that under the node's ID: maintenance checks, and the CreateIndex of each
+ * instance, which decides whose routes and gateway settings apply. */
 #ifndef REGISTRY_CATALOG_REJOIN_H_
 #define REGISTRY_CATALOG_REJOIN_H_
 
@@ -14,7 +14,7 @@ void rejoin_save(struct reg *r, const struct reg_node *node);
  * whether the deletion is final, so the maintenance returns only with REG_REG_KEPT_BY_AGENT. */
 void rejoin_save_instance(struct reg *r, struct slice node, struct slice service_id);
 /* Saves an operator's maintenance of an instance that was deregistered at its agent while that was
- * disconnected. The next registration at the agent restores it. From FEATURE_DRAIN_YIELDS on. */
+ * disconnected. The next registration at the agent restores it. */
 void rejoin_save_maintenance(struct reg *r, struct slice node, struct slice service_id);
 /* Returns true if @service was removed with its node, and its saved state awaits the agent. */
 bool rejoin_awaits(struct reg *r, const struct reg_service *service);
