@@ -1,15 +1,14 @@
 /* The author of a command, as the log and the history store it. The functions are pure.
  *
  * A signed command has its author after its body, and the highest bit of its type is set.
- * reg_batch_next() separates the two, so applying a command never depends on its author. Servers
- * below FEATURE_HISTORY cannot read signed commands. Removing the author also removes the command's
- * write scope. */
+ * reg_batch_next() separates the two, so applying a command never depends on its author. Removing
+ * the author also removes the command's write scope. */
 #ifndef REGISTRY_AUTHOR_H_
 #define REGISTRY_AUTHOR_H_
 
 #include "base/buf.h"
 
-/* From FEATURE_UNKNOWN_CALLERS on, it precedes the address of a proxy whose client is unknown. */
+/* It precedes the address of a proxy whose client is unknown. */
 #define REG_AUTHOR_VIA "via "
 
 /* All fields are empty if the cluster made the change, for example after a probe. */

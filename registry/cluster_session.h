@@ -2,12 +2,11 @@
  *
  * Such a session is listed on a server's node, but is not linked to that node's serfHealth check.
  * When the server fails, leaves or is renamed, the session moves to another node
- * (cluster_session_move.c). Sessions are created and moved this way from FEATURE_CLUSTER_SESSIONS
- * on.
+ * (cluster_session_move.c).
  *
- * The session record has no field for this, so that older versions can read it in a snapshot or a
- * transferred state. Instead, node_checks is empty, and service_checks has one more item after its
- * (ID, namespace) pairs. Code that iterates over the pairs ignores that item:
+ * The session record has no field for this. Instead, node_checks is empty, and service_checks has
+ * one more item after its (ID, namespace) pairs. Code that iterates over the pairs ignores that
+ * item:
  *
  *     u8 flags | name of the node on which the session was created
  */

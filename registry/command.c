@@ -219,7 +219,7 @@ bool reg_session_id_ok(struct slice id, struct reg_result *out)
 
 /* ---- Transactions ---- */
 
-/* Older servers read this text only if the verb is unknown. */
+/* This text is stored in the place of an unknown verb. */
 static const struct slice free_ids_mark = {"free", 4};
 
 static void put_txn_op(struct buf *b, const struct reg_txn_op *op)

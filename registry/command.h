@@ -111,20 +111,20 @@ enum {
      * sender was authorized while these IDs were free. */
     REG_REG_FREE_IDS = 512,
     /* With REG_REG_FREE_IDS: the sender may replace services and checks that were created up to
-     * @authorized_index. Servers before FEATURE_AUTHORIZED_INDEX cannot decode such a command. */
+     * @authorized_index. */
     REG_REG_REPLACE_AUTHORIZED = 1 << 24,
     /* Reject with E_BUSY the ID of a cluster-owned instance at another address, or of one of its
      * checks. The sender then chooses another ID (shared_id.h). */
     REG_REG_OWN_IDS = 1024,
     /* The sender is the instance's own host, not a registrar (departed.h). REG_REG_OWN_IDS implies
-     * this. Older servers ignore the flag. */
+     * this. */
     REG_REG_BY_HOST = 2048,
     /* Replace the cluster-owned entries that have this ID at other addresses (superseded.h). */
     REG_REG_UNIQUE_ID = 1 << 16,
     /* The sender is at the address of a replaced entry, and must keep its access to the ID. */
     REG_REG_BY_OLD_HOST = 1 << 17,
     /* The agent has kept the instance through a deletion that left a conditional mark
-     * (agent_marks.h). The mark shows that the servers have FEATURE_CONDITIONAL_REMOVALS. */
+     * (agent_marks.h). */
     REG_REG_KEPT_BY_AGENT = 1 << 18
 };
 
@@ -154,12 +154,10 @@ struct reg_deregister {
     struct slice service_id;
     struct slice check_id;
     /* If not 0, the timer of @check_id had expired at this registry index. The instance stays if it
-     * was registered later, or if that check is no longer critical. A server may set this from
-     * FEATURE_REGISTRATION_INDEX on. */
+     * was registered later, or if that check is no longer critical. */
     uint64_t decided_index;
     /* A check stays unless it is a drain. An instance is removed, but an operator's maintenance of
-     * it is saved for its next registration (catalog/rejoin.h). A server or agent may set this from
-     * FEATURE_DRAIN_YIELDS on. */
+     * it is saved for its next registration (catalog/rejoin.h). */
     bool only_drain;
 };
 void reg_command_deregister(struct buf *out, const struct reg_deregister *message);
@@ -223,7 +221,7 @@ bool reg_session_id_ok(struct slice id, struct reg_result *out);
 
 /* ---- Transactions ---- */
 
-/* The operations in a client's transaction, and from FEATURE_HISTORY on in a server's own. */
+/* The operations in a client's transaction, and in a server's own. */
 enum { REG_TXN_OPS_MAX = 128, REG_TXN_OPS_MANY = 1024 };
 
 /* An encoded KV operation starts with its verb, and any other operation with one of these higher
@@ -246,8 +244,8 @@ enum reg_txn_verb {
 /* An operation with the verb 0 always fails. Its error message names the client's unknown verb,
  * which is in @unknown, or in @kv.value for a key.
  *
- * From FEATURE_PARTIAL_DELETE on, a transaction that only deletes a server's node deletes a part of
- * the node's entries. The sender repeats it until it changes nothing. */
+ * A transaction that only deletes a server's node deletes a part of the node's entries. The sender
+ * repeats it until it changes nothing. */
 struct reg_txn_op {
     uint8_t kind;  /* enum reg_txn_kind */
     uint8_t verb;  /* enum reg_txn_verb; a KV operation has its verb in @kv */

@@ -7,7 +7,7 @@
 enum {
     REG_PREPARED_NAME_MAX = 1024, /* bytes */
     /* In failover_nearest, this value means that failover_dcs lists the peer and the datacenter of
-     * each failover target. Older servers show the two fields as they are stored. */
+     * each failover target. */
     REG_PREPARED_TARGETS = -1
 };
 

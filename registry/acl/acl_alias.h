@@ -10,8 +10,7 @@
 #include "registry/acl/acl_config.h"
 #include "registry/acl/acl_object.h"
 
-/* Records the token's @hash in the alias @probe, which then points into @storage. Storing the probe
- * needs FEATURE_ALIAS_TOKENS. */
+/* Records the token's @hash in the alias @probe, which then points into @storage. */
 void acl_alias_set_hash(struct reg_probe *probe,
                         const unsigned char hash[REG_ACL_HASH],
                         struct buf *storage);

@@ -4,9 +4,7 @@
  * - For a policy, role or global token, it deletes a secondary's copy after the primary has deleted
  *   the original. It also stores a tombstone, because a replication round that is in flight may
  *   still contain the object. `reset` of a REG_ACL_REPLICATE is therefore the registry index at
- *   which its round began.
- *
- * Below FEATURE_LOCAL_ACL_DELETION, the state machine ignores both fields. */
+ *   which its round began. */
 #ifndef REGISTRY_ACL_ACL_LOCAL_DELETION_H_
 #define REGISTRY_ACL_ACL_LOCAL_DELETION_H_
 

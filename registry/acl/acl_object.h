@@ -39,7 +39,7 @@ struct reg_acl {
     struct slice selector;       /* binding rule */
     struct slice bind_name;      /* binding rule; method: TokenNameFormat */
     struct slice config;         /* method: Config, binding rule: BindVars; JSON text. Token: its
-                                  * secret, sealed, or empty; older servers pass it over */
+                                  * secret, sealed, or empty */
     struct slice locality;       /* method: TokenLocality */
     struct reg_list datacenters; /* policy; absent: all */
     struct reg_list policies;    /* token, role: ids */
@@ -68,7 +68,7 @@ struct reg_acl_op {
     uint8_t verb; /* enum reg_acl_verb */
     /* BOOTSTRAP: the reset index. CREATE: the create index that the token's auth method must have.
      * DELETE: the create index that the object must have. UPDATE: the modify index that it must
-     * have, from FEATURE_ACL_CAS on. These three accept any index if it is 0.
+     * have. These three accept any index if it is 0.
      * REPLICATE: see acl_local_deletion.h. */
     uint64_t reset;
     struct reg_acl object;

@@ -1,8 +1,8 @@
 /* An auth method that is newer than the object is a different method with the same name.
  *
- * A global token can come from another datacenter, so its method may never have existed here. From
- * FEATURE_LOCAL_ACL_DELETION on, a row of T_META therefore lists the methods whose global tokens
- * the pending scan deletes. Without the row, global tokens are treated like local ones. */
+ * A global token can come from another datacenter, so its method may never have existed here. A row
+ * of T_META therefore lists the methods whose global tokens the pending scan deletes. Without the
+ * row, global tokens are treated like local ones. */
 #include "registry/acl/acl_orphans.h"
 
 #include "registry/acl/acl_local_deletion.h"
@@ -65,7 +65,7 @@ static void acl_orphans_add_method(struct reg *r, struct slice method)
 
 void acl_orphans_start(struct reg *r, enum reg_acl_kind kind, struct slice method)
 {
-    if (kind == REG_ACL_TOKEN && r->feature_version >= FEATURE_LOCAL_ACL_DELETION) {
+    if (kind == REG_ACL_TOKEN) {
         acl_orphans_add_method(r, method);
     }
     orphans_start(r, orphan_kind_of(kind));

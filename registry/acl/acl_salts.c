@@ -1,5 +1,5 @@
 /* The record "system" has the current salt in `secret`, and the earlier ones side by side in
- * `rules`. Older releases store that field and pass it to client agents, but do not read it. */
+ * `rules`. */
 #include "registry/acl/acl_salts.h"
 
 struct slice acl_salts_get(const struct acl_salts *salts, unsigned position)

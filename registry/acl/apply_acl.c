@@ -236,7 +236,7 @@ static void update(struct reg *r, const struct reg_acl_op *c, struct reg_result 
         fail_unknown(&a, out);
         return;
     }
-    if (r->feature_version >= FEATURE_ACL_CAS && c->reset != 0 && c->reset != was.modify_index) {
+    if (c->reset != 0 && c->reset != was.modify_index) {
         result_fail(out, E_INVAL, REG_ACL_CONFLICT);
         return;
     }
@@ -298,9 +298,7 @@ static void drop_or_leave(struct reg *r,
     struct key k;
     acl_id_key(&k, kind, none);
     const unsigned max = gc_inline_count_max(r, COST_KEY_US);
-    if (max == UINT32_MAX ||
-        (kind != REG_ACL_TOKEN && r->feature_version < FEATURE_LAZY_DERIVED_DATA) ||
-        gc_allows_inline(r, live_count(r->tx, T_ACL, key_slice(&k), max), COST_KEY_US)) {
+    if (gc_allows_inline(r, live_count(r->tx, T_ACL, key_slice(&k), max), COST_KEY_US)) {
         drop_of_method(r, kind, method, only_local);
         return;
     }
@@ -311,9 +309,8 @@ static void drop_or_leave(struct reg *r,
 
 static void destroy(struct reg *r, const struct reg_acl *a, struct reg_result *out)
 {
-    const bool is_local = a->local && r->feature_version >= FEATURE_LOCAL_ACL_DELETION;
     struct reg_acl stored;
-    if (is_local && (a->kind == REG_ACL_TOKEN || has_name(a->kind))) {
+    if (a->local && (a->kind == REG_ACL_TOKEN || has_name(a->kind))) {
         if (a->kind == REG_ACL_TOKEN && acl_get(r->tx, REG_ACL_TOKEN, a->id, &stored) &&
             stored.local) {
             return; /* it is not a copy of the primary's token */
@@ -322,7 +319,7 @@ static void destroy(struct reg *r, const struct reg_acl *a, struct reg_result *o
     }
     out->ok = revoke_object(r, (enum reg_acl_kind)a->kind, a->id);
     if (out->ok && a->kind == REG_ACL_METHOD) {
-        drop_or_leave(r, REG_ACL_TOKEN, a->id, is_local);
+        drop_or_leave(r, REG_ACL_TOKEN, a->id, a->local);
         drop_or_leave(r, REG_ACL_BINDING, a->id, false);
     }
 }
@@ -365,7 +362,7 @@ static void bootstrap(struct reg *r, const struct reg_acl_op *c, struct reg_resu
     }
     struct acl_salts salts = {.count = 0};
     acl_salts_add(&salts, &system); /* creating moves what is in the map */
-    if (r->feature_version < FEATURE_EARLIER_SALTS || salts.count == 0) {
+    if (salts.count == 0) {
         salts.count = 1;
     }
     create(r, &c->object, out);
@@ -408,7 +405,7 @@ static void keep_salts(struct reg *r,
 {
     struct key tokens;
     acl_id_key(&tokens, REG_ACL_TOKEN, none);
-    if (r->feature_version >= FEATURE_EARLIER_SALTS && tx_any(r->tx, T_ACL, key_slice(&tokens))) {
+    if (tx_any(r->tx, T_ACL, key_slice(&tokens))) {
         acl_salts_add(salts, system);
         acl_salts_add(salts, stored);
         acl_salts_assign(salts, system);
@@ -422,8 +419,7 @@ static void replicate(struct reg *r, const struct reg_acl *given, struct reg_res
     struct acl_salts salts = {.count = 0};
     const size_t secret_size = a.kind == REG_ACL_SYSTEM ? REG_ACL_SALT : REG_ACL_HASH;
     const bool has_secret = a.kind == REG_ACL_SYSTEM || a.kind == REG_ACL_TOKEN;
-    if (r->feature_version < FEATURE_ACL_REPLICATION ||
-        (has_secret ? a.secret.len != secret_size : !has_name(a.kind) || a.name.len == 0)) {
+    if (has_secret ? a.secret.len != secret_size : !has_name(a.kind) || a.name.len == 0) {
         result_fail(out, E_INVAL, "This ACL object cannot be replicated");
         return;
     }
@@ -446,8 +442,7 @@ static void replicate(struct reg *r, const struct reg_acl *given, struct reg_res
 static bool acl_op_is_outdated(struct reg *r, const struct reg_acl_op *c)
 {
     struct reg_acl stored;
-    if (r->feature_version < FEATURE_LOGIN_INDEX || c->reset == 0 ||
-        (c->verb != REG_ACL_CREATE && c->verb != REG_ACL_DELETE)) {
+    if (c->reset == 0 || (c->verb != REG_ACL_CREATE && c->verb != REG_ACL_DELETE)) {
         return false;
     }
     const bool found = c->verb == REG_ACL_CREATE

@@ -15,7 +15,7 @@
 #include "registry/catalog/write/rows.h"
 #include "registry/disk/checkpoint.h"
 
-/* A cache of another format is discarded. */
+/* A cache of another format, or of a feature version below the floor, is discarded. */
 enum { CACHE_FORMAT = 1 };
 
 static const struct slice cache_meta_key = {"cache", 5};
@@ -106,6 +106,8 @@ static void cache_clear(struct reg *r)
         }
     }
     memset(r->state.wide, 0, sizeof r->state.wide);
+    r->feature_version = 0;
+    feature_version_store(r); /* the next update stores the cluster's version */
     store_reset_recent(r);
 }
 
@@ -167,11 +169,10 @@ int reg_cache_init(struct reg *r, const struct reg_node *local_node, struct errm
         reg_commit(r);
         return err_set(e, E_NOSPACE, "the disk of \"%s\" is full. Free at least 8 MiB", r->dir);
     }
-    if (!cache_load_meta(r)) {
+    if (feature_version_stored(r->tx) < FEATURE_FLOOR || !cache_load_meta(r)) {
         cache_clear(r);
         cache_store_meta(r);
     }
-    cache_splits_discard_outdated(r);
     cache_log_address_change(r, local_node);
     cache_write_local_node(r, local_node);
     cache_names_switch_indexes(r);
@@ -264,7 +265,7 @@ int reg_cache_apply_update(struct reg *r,
         return rc;
     }
     r->feature_version = MIN(update->rules, (uint8_t)FEATURE_VERSION);
-    cache_splits_note_version(r, feature_version_store(r));
+    feature_version_store(r);
     /* Each connection starts with the local node. Its index is lower if writes were lost. */
     const bool starts_connection = update->status == REG_UPDATE_COMPLETE &&
                                    update->kind == REG_CACHE_NODE &&

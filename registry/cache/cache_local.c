@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "registry/cache/cache_private.h"
 #include "registry/catalog/commands.h"
+#include "registry/catalog/write/announce.h"
 #include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 #include "registry/machine/command_type.h"
@@ -19,9 +20,7 @@
 enum {
     /* The flags of a registration that concern only the local node. */
     LOCAL_FLAGS = REG_REG_SERVICE | REG_REG_KEEP_STATUS | REG_REG_REPLACE_CHECKS |
-                  REG_REG_CHECK_SERVICE | REG_REG_FREE_IDS | REG_REG_REPLACE_AUTHORIZED,
-    /* Later features defer work to following log entries, or keep state that only servers use. */
-    LOCAL_RULES = FEATURE_OWNERSHIP
+                  REG_REG_CHECK_SERVICE | REG_REG_FREE_IDS | REG_REG_REPLACE_AUTHORIZED
 };
 
 /* A check before a command; zeros if it did not exist. */
@@ -184,7 +183,6 @@ void reg_cache_apply_local(struct reg *r, struct slice command, struct reg_resul
         return;
     }
     const uint64_t touches = r->touches;
-    r->feature_version = LOCAL_RULES;
     if (write_scope_rejects(r, parts.scope, out)) {
         return;
     }
@@ -199,7 +197,7 @@ void reg_cache_apply_local(struct reg *r, struct slice command, struct reg_resul
     } else {
         result_fail(out, E_NOSPACE, "The disk of the agent's data directory is full");
     }
-    catalog_settle(r);
+    announce_changed_nodes(r);
     out->changed = r->touches != touches;
     if (out->changed && c->type == REG_CMD_REGISTER) {
         /* The probe thread must also notice a registration that changes only a status. */

@@ -92,10 +92,6 @@ void cache_list_maintenance(struct reg *r,
 /* Stores or removes the split as the update of a service says. Returns true if it has changed. */
 bool cache_split_apply(struct reg *r, const struct reg_update *update);
 void cache_split_remove(struct reg *r, struct slice service);
-/* Removes all splits and hashes if the last run may have missed a split. Call it at the start. */
-void cache_splits_discard_outdated(struct reg *r);
-/* Notifies the readers if the change from the feature version @previous turns splits on or off. */
-void cache_splits_note_version(struct reg *r, uint8_t previous);
 
 /* ---- cache_acl.c: the records of a token or of REG_CACHE_SYSTEM ---- */
 

@@ -4,7 +4,6 @@
  * the only rows in T_KV of a cache, and they have no indexes. */
 #include "registry/cache/cache_private.h"
 #include "registry/core/index.h"
-#include "registry/feature.h"
 #include "registry/query/rows.h"
 #include "registry/routes/route_split.h"
 
@@ -52,26 +51,4 @@ bool cache_split_apply(struct reg *r, const struct reg_update *update)
 void cache_split_remove(struct reg *r, struct slice service)
 {
     (void)cache_split_store(r, service, slice_of(NULL, 0)); /* it may have had none */
-}
-
-/* An agent of 0.3.0 ignores REG_EXTRA_SPLIT, but stores the hashes that cover it. It also stores a
- * feature version below FEATURE_SPLIT_LOOKUPS with each update, which reveals such a run. */
-void cache_splits_discard_outdated(struct reg *r)
-{
-    if (feature_version_stored(r->tx) >= FEATURE_SPLIT_LOOKUPS) {
-        return;
-    }
-    if (tx_count(r->tx, T_KV) > 0) {
-        tx_clear(r->tx, T_KV);
-    }
-    cache_names_forget_hashes(r);
-}
-
-void cache_splits_note_version(struct reg *r, uint8_t previous)
-{
-    const bool applied = previous >= FEATURE_SPLIT_LOOKUPS;
-    const bool applies = r->feature_version >= FEATURE_SPLIT_LOOKUPS;
-    if (applied != applies && tx_count(r->tx, T_KV) > 0) {
-        r->all_changed = true;
-    }
 }

@@ -180,8 +180,7 @@ static void export_detached_checks(struct reading *reading, struct slice service
     reg_iter_end(&it);
 }
 
-/* Exports the split of @service if it applies to lookups, and otherwise its removal. Without such a
- * split, the hash equals that of a server of 0.3.0. */
+/* Exports the split of @service if it applies to lookups, and otherwise its removal. */
 static void export_split(struct reading *reading, struct slice service)
 {
     const uint64_t key = hash64_mix(REG_EXTRA_SPLIT);

@@ -255,7 +255,7 @@ static int update_check_split(const struct reg_update *update, const struct reg_
     if (route_split_parse(body, &split, NULL) != 0) {
         return E_UNSUPPORTED; /* a later release may allow more */
     }
-    return split.for_lookups && update->rules >= FEATURE_SPLIT_LOOKUPS ? 0 : E_PROTO;
+    return split.for_lookups ? 0 : E_PROTO;
 }
 
 static int update_check_item(const struct reg_update *update, const struct reg_update_item *item)

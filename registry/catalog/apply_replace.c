@@ -42,7 +42,7 @@ static unsigned replace_find(struct reg *r,
          more = live_next(&l, &k, &at)) {
         stored_must(tx_find(checks, at, &record) ? 0 : E_CORRUPT, "index of checks");
         stored_must(reg_check_decode(record, &was), "check");
-        if (owner_keeps_replaced(r, &was) || is_among(was.check_id, c->checks, c->n_checks)) {
+        if (owner_keeps_replaced(&was) || is_among(was.check_id, c->checks, c->n_checks)) {
             continue;
         }
         if (n++ < max) {
@@ -59,17 +59,14 @@ bool replace_checks(struct reg *r, const struct reg_register *c)
 {
     struct buf ids = BUF_INIT;
     struct reg_result unused = {.ok = true};
-    const bool parts = r->feature_version >= FEATURE_LAZY_DERIVED_DATA;
-    unsigned max = parts ? gc_inline_count_max(r, COST_CHECK_US) - 1 : UINT32_MAX - 1;
+    unsigned max = gc_inline_count_max(r, COST_CHECK_US) - 1;
     max = max > 0 ? max : 1;
     const unsigned n = replace_find(r, c, max, &ids);
     for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
         apply_deregister(
             r, &(struct reg_deregister){.node = c->node.name, .check_id = rd_bytes(&it)}, &unused);
     }
-    if (parts) {
-        (void)gc_allows_inline(r, n < max ? n : max, COST_CHECK_US); /* it counts them */
-    }
+    (void)gc_allows_inline(r, n < max ? n : max, COST_CHECK_US); /* it counts them */
     buf_fini(&ids);
     return n <= max;
 }

@@ -173,7 +173,7 @@ const char *catalog_acl_ids(const struct catalog_caller *caller, struct reg_regi
     reg_read_end(caller->reader);
     if (!replaces) {
         c->flags |= REG_REG_FREE_IDS;
-    } else if (reg_feature_version(caller->store) >= FEATURE_AUTHORIZED_INDEX) {
+    } else {
         c->flags |= REG_REG_FREE_IDS | REG_REG_REPLACE_AUTHORIZED;
         c->authorized_index = index;
     }

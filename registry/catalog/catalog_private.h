@@ -3,13 +3,11 @@
 #ifndef REGISTRY_CATALOG_PRIVATE_H_
 #define REGISTRY_CATALOG_PRIVATE_H_
 
-#include "registry/catalog/departed.h"
 #include "registry/core/state.h"
 
 struct catalog_state {
     struct buf warming; /* the instances that may start or finish their warm-up */
     atomic_bool warms;  /* an instance may be warming up; for any thread */
-    struct departed departed;
 };
 
 #endif

@@ -7,6 +7,7 @@
 #include "registry/catalog/agent_marks.h"
 #include "registry/catalog/catalog_private.h"
 #include "registry/catalog/commands.h"
+#include "registry/catalog/departed.h"
 #include "registry/catalog/rejoin.h"
 #include "registry/catalog/write/announce.h"
 

@@ -33,8 +33,8 @@ static bool checks_write(struct reg *r, struct check_change change)
         warmup_note(r, check->node, check->service_id);
     }
     /* Gateways that use DNS also send requests to an instance with a warning. */
-    const bool starts_warning = r->feature_version >= FEATURE_ROUTE_RELEASES && before != NULL &&
-                                after != NULL && reg_status_of(before->status) == REG_CRITICAL &&
+    const bool starts_warning = before != NULL && after != NULL &&
+                                reg_status_of(before->status) == REG_CRITICAL &&
                                 reg_status_of(after->status) != REG_CRITICAL;
     if (checks_is_failing(before) && (!checks_is_failing(after) || starts_warning ||
                                       !slice_eq(before->service_id, check->service_id))) {
@@ -85,9 +85,8 @@ static bool checks_replaces_drain(struct reg *r,
                                   const struct reg_check *before,
                                   const struct reg_check *check)
 {
-    return r->feature_version >= FEATURE_DRAIN_YIELDS && reg_is_drain(before) &&
-           reg_is_operator_maintenance(check) && slice_eq(before->service_id, check->service_id) &&
-           !owner_keeps_node(r, before->node);
+    return reg_is_drain(before) && reg_is_operator_maintenance(check) &&
+           slice_eq(before->service_id, check->service_id) && !rows_node_is_server(r, before->node);
 }
 
 static void checks_register(struct reg *r,
@@ -108,7 +107,7 @@ static void checks_register(struct reg *r,
             check.status = before.status;
             check.output = before.output;
         }
-        if (!checks_replaces_drain(r, &before, &check) && owner_keep_check(r, &before, &check)) {
+        if (!checks_replaces_drain(r, &before, &check) && owner_keep_check(&before, &check)) {
             change.cause = CHANGE_OVERWRITE;
         }
     }
@@ -129,7 +128,7 @@ static void checks_register(struct reg *r,
 static bool checks_drain_yields(struct reg *r, struct slice node, const struct reg_check *check)
 {
     struct reg_check stored;
-    return r->feature_version >= FEATURE_DRAIN_YIELDS && r->cache == NULL && reg_is_drain(check) &&
+    return r->cache == NULL && reg_is_drain(check) &&
            rows_find_check(r, node, check->check_id, &stored) &&
            slice_eq(stored.service_id, check->service_id) && reg_is_operator_maintenance(&stored) &&
            reg_maintenance_period(&stored).len == 0;

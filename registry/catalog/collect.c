@@ -54,12 +54,8 @@ void catalog_collect_service(struct reg *r,
     owner_forget_service(r, &s);
     departed_note(r, &s);
     receiver_forget(r, &s);
-    if (r->feature_version >= FEATURE_REGISTRATION_INDEX) {
-        registered_index_delete(r, &s);
-    }
-    if (gc_defers_derived_data(r)) {
-        routes_note_service(r, &s, NULL);
-    }
+    registered_index_delete(r, &s);
+    routes_note_service(r, &s, NULL);
     rows_take_service(r, &s);
     persist_index(r, REG_W_SERVICE, s.name, n.services);
 }

@@ -11,8 +11,8 @@ void apply_register(struct reg *r, const struct reg_register *c, struct reg_resu
 /* The first step of apply_register(): writes the records of @c. */
 void catalog_write_records(struct reg *r, const struct reg_register *c, struct reg_result *out);
 /* The second step: copies the instance's name and tags to its other checks. Lookups are also
- * correct with outdated copies, which earlier feature versions and the limits of this step leave.
- */
+ * correct with outdated copies, which the limits of this step leave, and earlier releases have
+ * left. */
 void catalog_refresh_checks(struct reg *r, struct slice node, const struct reg_service *registered);
 /* Records that the existing instance @id was registered again, for a deregistration that is already
  * proposed and for a server that continues a timer. Client agents need neither. */

@@ -14,12 +14,11 @@
  * A removed check of such an instance leaves a tombstone too, because different instances can use
  * one check ID. These are a separate set, so that they evict no others.
  *
- * From FEATURE_DEREGISTERED_IDS on, the records are part of the replicated state. A record expires
- * DEPARTED_RETENTION_NS after it was last written, by the log clock. Beyond DEPARTED_MAX records
- * the oldest is evicted. Snapshots do not contain the records, and a restore leaves them unchanged.
+ * The records are part of the replicated state. A record expires DEPARTED_RETENTION_NS after it was
+ * last written, by the log clock. Beyond DEPARTED_MAX records the oldest is evicted. Snapshots do
+ * not contain the records, and a restore leaves them unchanged.
  *
- * While the cluster has an older server, each server keeps new records in memory, as that server
- * does. Lookups consult both places. Header for registry/ only. */
+ * Header for registry/ only. */
 #ifndef REGISTRY_DEPARTED_H_
 #define REGISTRY_DEPARTED_H_
 
@@ -34,18 +33,8 @@ struct tx;
 #define DEPARTED_RETENTION_NS ((int64_t)7 * 24 * 3600 * 1000000000)
 
 enum {
-    DEPARTED_MAX = 65536,          /* records in the replicated state */
-    DEPARTED_EXPIRED_AT_ONCE = 64, /* records that one log entry removes */
-    DEPARTED_ROWS = 2048,          /* buckets in memory */
-    DEPARTED_ROW = 8               /* records in each bucket */
-};
-
-/* The records that were written under older rules. Any thread reads @rows without a lock. */
-struct departed {
-    _Atomic uint64_t rows[DEPARTED_ROWS][DEPARTED_ROW]; /* hashes of address and ID; 0: free */
-    unsigned next;      /* writer: the slot that is overwritten next in a full bucket */
-    bool used;          /* writer: @rows is not empty */
-    int64_t expires_ns; /* writer: when the newest record expires, by the log clock */
+    DEPARTED_MAX = 65536,         /* records in the replicated state */
+    DEPARTED_EXPIRED_AT_ONCE = 64 /* records that one log entry removes */
 };
 
 /* Writes a tombstone for @s, which is being removed, if it is cluster-owned and has an IP address.
@@ -62,7 +51,7 @@ void departed_note_replaced(struct reg *r, const struct reg_service *s, bool by_
 void departed_expire(struct reg *r);
 /* Returns true if the host at @address has a tombstone for @id that no registrar mark overrides.
  * Any thread, in its own transaction @tx. */
-bool departed_has(struct reg *r, struct tx *tx, struct slice address, struct slice id);
+bool departed_has(struct tx *tx, struct slice address, struct slice id);
 /* Returns true if the host at @address has a tombstone for @check_id. A registrar mark for
  * @service_id, the instance that has such a check now, overrides it. */
 bool departed_has_check(struct tx *tx,

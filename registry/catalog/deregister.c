@@ -8,7 +8,6 @@
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rejoin.h"
 #include "registry/catalog/warmup.h"
-#include "registry/catalog/write/legacy.h"
 #include "registry/catalog/write/writer.h"
 #include "registry/core/registered.h"
 #include "registry/gc/resume_cursor.h"
@@ -48,10 +47,7 @@ void catalog_drop_service(struct reg *r, struct slice node, struct slice id)
         owner_forget_service(r, &instance);
         departed_note(r, &instance);
         receiver_forget(r, &instance);
-        if (instance.origin == REG_ORIGIN_CLUSTER ||
-            r->feature_version >= FEATURE_REGISTRATION_INDEX) {
-            registered_index_delete(r, &instance);
-        }
+        registered_index_delete(r, &instance);
         catalog_write_instance(r, (struct instance_change){.before = &instance});
     }
     buf_fini(&record);
@@ -85,13 +81,8 @@ void catalog_drop_node(struct reg *r, struct slice name)
     if (rows_keep_node(r, name, &record, &node)) {
         rejoin_save(r, &node);
         sessions_evacuate(r, node.name);
-        if (legacy_invalidates_node_sessions_last(r)) {
-            deregister_node_entries(r, node.name);
-            sessions_end_of_node(r, node.name);
-        } else {
-            sessions_end_of_node(r, node.name);
-            deregister_node_entries(r, node.name);
-        }
+        sessions_end_of_node(r, node.name);
+        deregister_node_entries(r, node.name);
         catalog_write_node(r, (struct node_change){.before = &node, .on_stored = on_node_deleted});
     }
     buf_fini(&record);

@@ -34,7 +34,7 @@ struct handover_copy {
 bool handover_is_client_node(struct reg *r, struct slice node)
 {
     struct reg_check health;
-    return r->feature_version >= FEATURE_CLIENT_AGENTS && !rows_node_is_server(r, node) &&
+    return !rows_node_is_server(r, node) &&
            rows_find_check(r, node, SLICE_LIT("serfHealth"), &health) &&
            health.origin == REG_ORIGIN_SYSTEM;
 }
@@ -66,7 +66,7 @@ static bool handover_adapt_check(const struct handover *h, struct reg_check *che
     }
     const char *colon = memchr(check->check_id.p, ':', check->check_id.len);
     const unsigned slot = reg_maintenance_slot(check);
-    if (slot < REG_MAINTENANCE_SLOTS && h->r->feature_version >= FEATURE_MAINTENANCE_PERIODS) {
+    if (slot < REG_MAINTENANCE_SLOTS) {
         check->check_id = reg_maintenance_id(id, h->command->service.id, slot);
     } else if (colon != NULL) { /* the instance's ID follows */
         buf_add(id, check->check_id.p, (size_t)(colon + 1 - check->check_id.p));
@@ -167,8 +167,7 @@ static bool handover_is_same_instance(const struct handover *h, const struct reg
 static bool handover_is_host(const struct handover *h, struct slice name)
 {
     struct reg_node node;
-    return h->r->feature_version < FEATURE_AGENT_REMOVALS ||
-           (rows_find_node(h->r, name, &node) && handover_same_address(node.address, h->address));
+    return rows_find_node(h->r, name, &node) && handover_same_address(node.address, h->address);
 }
 
 /* Returns true if @old, on the node @from, is the registered instance and can move. */
@@ -191,7 +190,7 @@ static bool handover_is_ambiguous(const struct handover *h, struct slice nodes)
         if (!slice_ieq(node, previous) && handover_is_client_node(h->r, node) &&
             rows_find_service(h->r, node, h->id, &old) && handover_matches(h, node, &old)) {
             if (previous.len > 0) {
-                return h->r->feature_version >= FEATURE_AGENT_REMOVALS;
+                return true;
             }
             previous = node;
         }
@@ -269,8 +268,7 @@ void handover_take(struct reg *r, const struct reg_register *c)
     }
     owned_take(r, c->node.name, &c->service);
     /* After a restore, the agents themselves remove the instances that they no longer have. */
-    if (r->feature_version >= FEATURE_CLIENT_AGENTS && r->command_type == REG_CMD_REGISTER &&
-        c->service.origin == REG_ORIGIN_CLUSTER) {
+    if (r->command_type == REG_CMD_REGISTER && c->service.origin == REG_ORIGIN_CLUSTER) {
         handover_to_server(r, c);
     }
 }

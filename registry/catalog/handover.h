@@ -4,8 +4,8 @@
  * last registration wins, so the instance is listed once, with its CreateIndex and the status of
  * its checks. Two registrations are the same instance if their IDs without an address suffix, their
  * ports and their effective addresses are equal. An instance without an address has that of its
- * node. From FEATURE_AGENT_REMOVALS on, the address must be that of the agent's node, and an
- * instance that several agents have at that address stays with them.
+ * node. The address must be that of the agent's node, and an instance that several agents have at
+ * that address stays with them.
  *
  * Only a cluster-owned instance moves from or to a server, and no instance moves between two client
  * agents. A move to a server needs an IP address, because host names have no index. With ACLs the
@@ -23,7 +23,7 @@ bool reg_handover_find(struct reg_reader *rd, const struct reg_service *s, struc
 
 /* ---- for the state machine only ---- */
 
-/* Returns true if @node belongs to a client agent. It is false before FEATURE_CLIENT_AGENTS. */
+/* Returns true if @node belongs to a client agent. */
 bool handover_is_client_node(struct reg *r, struct slice node);
 
 /* Moves the instance that @c registers to the node of @c, from wherever it is registered. Call it

@@ -12,11 +12,9 @@
 #include "registry/gc/live.h"
 #include "registry/gc/range_tombstone.h"
 #include "registry/kv/sessions.h"
-#include "registry/routes/route.h"
 #include "registry/routes/routes.h"
-#include "registry/routes/routes_state.h"
 
-enum { SERVICES_MAX = 4000, SESSION_CHECKS_MAX = 500 };
+enum { SESSION_CHECKS_MAX = 500 };
 
 static const struct slice none = {NULL, 0};
 
@@ -73,69 +71,14 @@ static void delete_node_checks(struct reg *r, struct slice node)
     buf_fini(&statuses);
 }
 
-static struct slice route_service_of(enum table t, struct slice value)
-{
-    struct reg_route route;
-    if (t == T_ROUTES) {
-        stored_must(reg_route_decode(value, &route), "route");
-        return route.service;
-    }
-    struct rd in = rd_of(value); /* an error row of route_merge.c */
-    return rd_bytes(&in);
-}
-
-/* Schedule a merge for each service that has an instance on @node, and routes or errors in @t. */
-static void merge_routes_in(struct reg *r, enum table t, struct slice node)
-{
-    struct key at = {.len = 0};
-    struct slice k;
-    struct slice v;
-    void *cursor = tx_cursor(r->tx, t);
-    while (tx_seek(cursor, key_slice(&at), &k, &v)) {
-        const struct slice service = route_service_of(t, v);
-        if (index_has_node(r, T_BY_NAME, service, node, &at)) {
-            name_set_add(routes_pending(r), service);
-        }
-    }
-    tx_cursor_free(cursor);
-}
-
-/* Schedule a merge of the routes that the node published. Before FEATURE_LAZY_DERIVED_DATA, this
- * happens at the end of the entry. Scan the node's services or all routes, whichever are fewer. */
-static void merge_node_routes(struct reg *r, struct slice node)
-{
-    struct key k;
-    struct slice at;
-    struct slice v;
-    struct reg_service s;
-    const uint64_t routes = tx_count(r->tx, T_ROUTES) + tx_count(r->tx, T_ROUTE_ERRORS);
-    const unsigned max = routes < SERVICES_MAX ? (unsigned)routes : SERVICES_MAX;
-    if (live_count(r->tx, T_SERVICES, key_set_prefix(&k, node), max + 1) > max) {
-        merge_routes_in(r, T_ROUTES, node);
-        merge_routes_in(r, T_ROUTE_ERRORS, node);
-        return;
-    }
-    struct live l = live_begin(r->tx, T_SERVICES, key_slice(&k));
-    for (bool more = live_seek(&l, l.within, &at, &v); more; more = live_next(&l, &at, &v)) {
-        stored_must(reg_service_decode(v, &s), "service");
-        routes_note_service(r, &s, NULL);
-    }
-    live_end(&l);
-}
-
 static void delete_node_services(struct reg *r, struct slice node)
 {
     struct key k;
-    if (r->feature_version < FEATURE_LAZY_DERIVED_DATA) {
-        merge_node_routes(r, node);
-    }
     if (range_tombstone_add(r, T_SERVICES, key_set_prefix(&k, node))) {
         index_bump(r, REG_W_INSTANCES, none);
         index_bump(r, REG_W_SERVICES, none);
         r->state.gone[REG_W_SERVICE] = r->state.index;
-        if (r->feature_version >= FEATURE_LAZY_DERIVED_DATA) {
-            routes_note_range_delete(r);
-        }
+        routes_note_range_delete(r);
     }
 }
 
@@ -212,8 +155,7 @@ bool lazy_delete_checks(struct reg *r, const struct reg_service *s)
     key_set_name(&k, s->node);
     key_id(&k, s->id);
     key_separator(&k);
-    if (r->feature_version < FEATURE_LAZY_DERIVED_DATA ||
-        gc_allows_inline(r, live_count(r->tx, T_BY_INSTANCE, key_slice(&k), max), COST_CHECK_US)) {
+    if (gc_allows_inline(r, live_count(r->tx, T_BY_INSTANCE, key_slice(&k), max), COST_CHECK_US)) {
         return false;
     }
     invalidate_sessions(r, s);

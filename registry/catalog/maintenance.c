@@ -216,8 +216,8 @@ static enum slot_fit maintenance_fit(const struct reg_check *check, const struct
 
 bool maintenance_assign_slot(struct reg *r, struct reg_check *check, unsigned first, struct buf *id)
 {
-    if (r->feature_version < FEATURE_MAINTENANCE_PERIODS ||
-        reg_maintenance_period(check).len == 0 ||
+    /* Only the servers assign slots. A client agent receives the result. */
+    if (r->cache != NULL || reg_maintenance_period(check).len == 0 ||
         reg_maintenance_slot(check) == REG_MAINTENANCE_SLOTS) {
         return false;
     }
@@ -273,8 +273,8 @@ struct reg_txn_op reg_maintenance_end_op(const struct reg_check *c)
 
 bool maintenance_apply_end(struct reg *r, const struct reg_txn_op *op)
 {
-    if (r->feature_version < FEATURE_MAINTENANCE_PERIODS || op->kind != REG_TXN_CHECK ||
-        op->check.origin != REG_ORIGIN_AGENT || !reg_is_maintenance(&op->check)) {
+    if (op->kind != REG_TXN_CHECK || op->check.origin != REG_ORIGIN_AGENT ||
+        !reg_is_maintenance(&op->check)) {
         return false;
     }
     struct buf id = BUF_INIT;
@@ -345,15 +345,10 @@ bool reg_maintenance_over(struct reg_reader *rd,
         n = maintenance_find(rd, now, ops, &m->next_ns);
         m->next_ms = now.clock_ms + m->next_ns / NS_PER_MS - now.wall_ns / NS_PER_MS;
     }
-    const bool has_periods = reg_reader_feature_version(rd) >= FEATURE_MAINTENANCE_PERIODS;
-    for (unsigned i = 0; has_periods && i < n; i++) {
+    for (unsigned i = 0; i < n; i++) {
         ops[i] = reg_maintenance_end_op(&ops[i].check);
     }
-    if (n > 0 && !has_periods && ops[0].check.origin != REG_ORIGIN_CATALOG &&
-        !reg_node_is_client_agent(rd, ops[0].check.node)) {
-        reg_command_deregister(cmd, &(struct reg_deregister){.node = ops[0].check.node,
-                                                             .check_id = ops[0].check.check_id});
-    } else if (n > 0) {
+    if (n > 0) {
         reg_command_txn(cmd, &(struct reg_txn){.ops = ops, .n = n});
     }
     reg_read_end(rd);

@@ -9,8 +9,8 @@
  * of these fields.
  *
  * An instance has a fixed number of slots, each with its own check ID. Slot 0 has Consul's ID,
- * which is the only one that the agent API writes and deletes. From FEATURE_MAINTENANCE_PERIODS on,
- * the state machine chooses the slot, so that concurrent requests cannot overwrite each other. */
+ * which is the only one that the agent API writes and deletes. The state machine chooses the slot,
+ * so that concurrent requests cannot overwrite each other. */
 #ifndef REGISTRY_MAINTENANCE_H_
 #define REGISTRY_MAINTENANCE_H_
 
@@ -44,7 +44,7 @@ void reg_maintenance_define(struct buf *b,
                             struct slice deadline,
                             struct slice period);
 /* Appends the "Deadline" for @until_ns by the wall clock of @now. Appends nothing if @until_ns is
- * 0, or before FEATURE_LOG_AGES. */
+ * 0, or if @now has no log clock. */
 void reg_maintenance_deadline(struct buf *b, int64_t until_ns, struct reg_now now);
 /* Returns true if a period that ends at @a_ns ends before one that ends at @b_ns. 0 means never. */
 bool reg_maintenance_ends_before(int64_t a_ns, int64_t b_ns);
@@ -58,7 +58,7 @@ struct slice reg_maintenance_id(struct buf *id, struct slice service_id, unsigne
 /* Returns the slot of @c, or REG_MAINTENANCE_SLOTS if its ID is not that of a slot. */
 unsigned reg_maintenance_slot(const struct reg_check *c);
 /* Returns an operation that ends the period of @c in any slot and for any owner, and never another
- * period. It borrows from @c, and requires FEATURE_MAINTENANCE_PERIODS. */
+ * period. It borrows from @c. */
 struct reg_txn_op reg_maintenance_end_op(const struct reg_check *c);
 
 /* For the leader: what it knows of ends, zeroed at first. */

@@ -111,10 +111,8 @@ void apply_move(struct reg *r, const struct reg_move *move, struct reg_result *o
     struct buf record = BUF_INIT;
     struct reg_service service;
     const int id_len = (int)move->service_id.len;
-    if (r->feature_version < FEATURE_CONFIRMED_FAILURES) {
-        result_fail(out, E_UNSUPPORTED, "Cannot move an instance until all servers are upgraded");
-    } else if (!rows_keep_service(r, move->from, move->service_id, &record, &service) ||
-               service.origin != REG_ORIGIN_CLUSTER) {
+    if (!rows_keep_service(r, move->from, move->service_id, &record, &service) ||
+        service.origin != REG_ORIGIN_CLUSTER) {
         result_fail(out, E_NOTFOUND, "Unknown service ID \"%.*s\"", id_len, move->service_id.p);
     } else {
         const char *obstacle = move_obstacle(r, move);

@@ -2,8 +2,7 @@
  *
  * The move is optional, so it must do no harm. It is refused with E_BUSY if the new server has
  * failed, if that server uses one of the instance's IDs, or if a session could not follow. It is
- * refused with E_NOTFOUND if the instance is no longer on @from. Needs FEATURE_CONFIRMED_FAILURES.
- */
+ * refused with E_NOTFOUND if the instance is no longer on @from. */
 #ifndef REGISTRY_MOVE_H_
 #define REGISTRY_MOVE_H_
 

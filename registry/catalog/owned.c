@@ -140,7 +140,7 @@ void reg_owned_displaced_names(struct reg_reader *reader,
 
 bool reg_owned_departed(const struct reg_reader *reader, struct slice address, struct slice id)
 {
-    return departed_has(reader->reg, reader->tx, address, id);
+    return departed_has(reader->tx, address, id);
 }
 
 bool reg_owned_check_departed(struct reg_reader *reader,

@@ -6,7 +6,6 @@
 #include "registry/catalog/continuity/receiver.h"
 #include "registry/catalog/superseded.h"
 #include "registry/catalog/warmup.h"
-#include "registry/catalog/write/legacy.h"
 #include "registry/catalog/write/writer.h"
 #include "registry/gc/resume_cursor.h"
 #include "registry/kv/sessions.h"
@@ -40,10 +39,8 @@ static void owned_move_checks(struct reg *r, struct slice from, struct slice to,
         owned_move_check(r, from, to, rd_bytes(&it));
     }
     /* A session can move only after all its checks exist on the new node. */
-    if (!legacy_move_invalidates_sessions(r)) {
-        for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
-            sessions_follow_check(r, from, to, rd_bytes(&it));
-        }
+    for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
+        sessions_follow_check(r, from, to, rd_bytes(&it));
     }
     buf_fini(&ids);
 }
@@ -75,17 +72,15 @@ void owned_move_instance(struct reg *r, struct slice from, struct slice to, stru
 
 /* Returns true if @registered replaces the instance @existing of another server. At least one must
  * be cluster-owned, because two servers on one host may each have the same local service, as in
- * Consul. Before FEATURE_MOVED_INSTANCES, the ports must be equal too. */
-static bool owned_is_replaced(const struct reg *r,
-                              const struct reg_service *existing,
+ * Consul. */
+static bool owned_is_replaced(const struct reg_service *existing,
                               const struct reg_service *registered)
 {
     const bool can_move =
         existing->origin == REG_ORIGIN_CLUSTER ||
         (existing->origin == REG_ORIGIN_AGENT && registered->origin == REG_ORIGIN_CLUSTER);
-    return can_move && (reg_service_same_place(existing, registered) ||
-                        (r->feature_version >= FEATURE_MOVED_INSTANCES &&
-                         reg_owned_same(existing, registered)));
+    return can_move &&
+           (reg_service_same_place(existing, registered) || reg_owned_same(existing, registered));
 }
 
 void owned_take(struct reg *r, struct slice node, const struct reg_service *s)
@@ -96,7 +91,7 @@ void owned_take(struct reg *r, struct slice node, const struct reg_service *s)
         const struct slice server = rd_bytes(&it);
         struct reg_service existing;
         if (slice_ieq(server, node) || !rows_find_service(r, server, s->id, &existing) ||
-            !owned_is_replaced(r, &existing, s)) {
+            !owned_is_replaced(&existing, s)) {
             continue;
         }
         if (rows_find_service(r, node, s->id, &existing)) {
@@ -112,8 +107,8 @@ bool owned_has_moved(struct reg *r, struct slice node, const struct reg_service 
 {
     struct buf servers = BUF_INIT;
     struct reg_service found;
-    if (r->feature_version < FEATURE_MOVED_INSTANCES || s->origin != REG_ORIGIN_CATALOG ||
-        !rows_node_is_server(r, node) || rows_find_service(r, node, s->id, &found)) {
+    if (s->origin != REG_ORIGIN_CATALOG || !rows_node_is_server(r, node) ||
+        rows_find_service(r, node, s->id, &found)) {
         return false;
     }
     rows_server_nodes(r, &servers);
@@ -233,14 +228,14 @@ static bool owned_is_of_other_host(struct reg *r,
 {
     struct reg_service instance;
     return rows_find_service(r, node, id, &instance) && instance.origin == REG_ORIGIN_CLUSTER &&
-           !reg_same_ip(instance.address, c->service.address) && !superseded_by(r, c, &instance);
+           !reg_same_ip(instance.address, c->service.address) && !superseded_by(c, &instance);
 }
 
 bool owned_ids_free(struct reg *r, const struct reg_register *c, struct reg_result *out)
 {
     struct buf servers = BUF_INIT;
     struct slice used = {NULL, 0};
-    if ((c->flags & REG_REG_OWN_IDS) == 0 || r->feature_version < FEATURE_OWNERSHIP) {
+    if ((c->flags & REG_REG_OWN_IDS) == 0) {
         return true;
     }
     rows_server_nodes(r, &servers);
@@ -321,8 +316,7 @@ static struct slice rehome_choose_server(const struct rehome_plan *plan,
 static bool rehome_examine(void *arg, const struct reg_service *instance)
 {
     struct rehome_plan *plan = arg;
-    if (plan->n_examined++ == REHOME_SCAN_MAX &&
-        plan->r->feature_version >= FEATURE_LAZY_DERIVED_DATA) {
+    if (plan->n_examined++ == REHOME_SCAN_MAX) {
         plan->has_more = true;
         return false;
     }

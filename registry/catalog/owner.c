@@ -17,15 +17,9 @@
 enum { PART_MAX = 128, PART_LOOKS = 4096 };
 
 /* May whoever writes records of origin @by not change the definition of one of origin @was? */
-static bool is_foreign(const struct reg *r, uint8_t was, uint8_t by)
+static bool is_foreign(uint8_t was, uint8_t by)
 {
-    return r->feature_version >= FEATURE_OWNERSHIP && was != by &&
-           (by == REG_ORIGIN_CATALOG || was == REG_ORIGIN_SYSTEM);
-}
-
-bool owner_keeps_node(struct reg *r, struct slice node)
-{
-    return r->feature_version >= FEATURE_OWNERSHIP && rows_node_is_server(r, node);
+    return was != by && (by == REG_ORIGIN_CATALOG || was == REG_ORIGIN_SYSTEM);
 }
 
 /* ---- tags ---- */
@@ -71,7 +65,7 @@ static bool tags_are_noted(struct reg *r, const struct reg_service *was, struct 
 void owner_forget_service(struct reg *r, const struct reg_service *s)
 {
     struct key k;
-    if (r->feature_version >= FEATURE_OWNERSHIP && s->enable_tag_override) {
+    if (s->enable_tag_override) {
         tags_key(&k, s);
         (void)tx_del(r->tx, T_INDEX, key_slice(&k)); /* as a rule there is none */
     }
@@ -82,14 +76,13 @@ void owner_forget_service(struct reg *r, const struct reg_service *s)
 void owner_keep_service(struct reg *r, const struct reg_service *was, struct reg_service *s)
 {
     const struct reg_list tags = s->tags;
-    if (is_foreign(r, was->origin, s->origin)) {
+    if (is_foreign(was->origin, s->origin)) {
         *s = *was;
         if (was->enable_tag_override && !slice_eq(tags.raw, was->tags.raw)) {
             tags_note(r, was);
             s->tags = tags;
         }
-    } else if (r->feature_version >= FEATURE_OWNERSHIP && s->enable_tag_override &&
-               tags_are_noted(r, was, tags)) {
+    } else if (s->enable_tag_override && tags_are_noted(r, was, tags)) {
         s->tags = was->tags;
     } else {
         owner_forget_service(r, was);
@@ -98,32 +91,30 @@ void owner_keep_service(struct reg *r, const struct reg_service *was, struct reg
 
 /* Returns true if a result will follow a status that was written through the catalog. Maintenance
  * and serfHealth have no next result. The check of a client agent has a type but no definition. */
-static bool owner_expects_result(const struct reg *r, const struct reg_check *c)
+static bool owner_expects_result(const struct reg_check *c)
 {
     return c->probe.kind != REG_PROBE_NONE ||
-           (r->feature_version >= FEATURE_CLIENT_AGENTS && reg_origin_is_agent(c->origin) &&
-            c->type.len > 0 && !slice_is(c->type, "maintenance"));
+           (reg_origin_is_agent(c->origin) && c->type.len > 0 && !slice_is(c->type, "maintenance"));
 }
 
-bool owner_keep_check(const struct reg *r, const struct reg_check *was, struct reg_check *c)
+bool owner_keep_check(const struct reg_check *was, struct reg_check *c)
 {
     const struct slice status = c->status;
     const struct slice output = c->output;
-    if (!is_foreign(r, was->origin, c->origin)) {
+    if (!is_foreign(was->origin, c->origin)) {
         return false;
     }
     *c = *was;
-    if (owner_expects_result(r, was) && reg_status_of(status) != REG_STATUS_OTHER) {
+    if (owner_expects_result(was) && reg_status_of(status) != REG_STATUS_OTHER) {
         c->status = status;
         c->output = output;
     }
     return !slice_eq(c->status, was->status);
 }
 
-bool owner_keeps_replaced(const struct reg *r, const struct reg_check *c)
+bool owner_keeps_replaced(const struct reg_check *c)
 {
-    return r->feature_version >= FEATURE_OWNERSHIP &&
-           (c->origin != REG_ORIGIN_AGENT || slice_is(c->type, "maintenance"));
+    return c->origin != REG_ORIGIN_AGENT || slice_is(c->type, "maintenance");
 }
 
 /* ---- deleting ---- */
@@ -260,7 +251,7 @@ void owner_delete(struct reg *r,
 {
     struct reg_service s;
     struct reg_check k;
-    if (!owner_keeps_node(r, c->node)) {
+    if (!rows_node_is_server(r, c->node)) {
         if (is_final) {
             agent_marks_add(r, c, REG_MARK_DEREGISTERED);
         } else {

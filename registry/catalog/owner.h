@@ -4,28 +4,23 @@
  * The catalog (catalog/register, catalog/deregister, txn) writes and deletes for nobody: its
  * records are of REG_ORIGIN_CATALOG. Any other origin names an owner, whose definition outlives
  * what the catalog says. The log tells the two apart: what an owner ends is a REG_CMD_DEREGISTER,
- * what the catalog deletes is an operation of a REG_CMD_TXN.
- *
- * All of this counts from feature version 2 on. Before that these functions change nothing. */
+ * what the catalog deletes is an operation of a REG_CMD_TXN. */
 #ifndef REGISTRY_OWNER_H_
 #define REGISTRY_OWNER_H_
 
 #include "registry/core/state.h"
 
-/* Does the node stay as it is when somebody else writes to it? */
-bool owner_keeps_node(struct reg *r, struct slice node);
-
 /* @s is to be stored over @was, which is not in the map: leave to the owner of @was what is its
  * own. */
 void owner_keep_service(struct reg *r, const struct reg_service *was, struct reg_service *s);
 /* Likewise. True: the prober must hear of it, as another status than its own is written. */
-bool owner_keep_check(const struct reg *r, const struct reg_check *was, struct reg_check *c);
+bool owner_keep_check(const struct reg_check *was, struct reg_check *c);
 /* The instance goes: forget what was kept of it. */
 void owner_forget_service(struct reg *r, const struct reg_service *s);
 
 /* Does the check stay when its service is registered again with other checks in the place of the
  * old ones? Maintenance does, and what came from elsewhere. */
-bool owner_keeps_replaced(const struct reg *r, const struct reg_check *c);
+bool owner_keeps_replaced(const struct reg_check *c);
 
 /* The catalog deletes: what nobody looks after. The node of a server stays with all that has an
  * owner. The result is ok if there was such an entry. With @parts a command deletes only some
@@ -36,11 +31,5 @@ void owner_delete(struct reg *r,
                   bool parts,
                   bool is_final,
                   struct reg_result *out);
-
-/* A restore is a write by somebody else, too: what has an owner now is packed before it, and
- * registered again after it. What only the archive has comes beside it. @aside: the archive is in
- * the tables aside, so what is there as it is now may stay out. */
-void owner_gather(struct reg *r, bool aside, struct buf *out);
-void owner_put_back(struct reg *r, struct slice gathered);
 
 #endif

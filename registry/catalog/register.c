@@ -10,7 +10,6 @@
 #include "registry/catalog/restore_pending.h"
 #include "registry/catalog/superseded.h"
 #include "registry/catalog/warmup.h"
-#include "registry/catalog/write/legacy.h"
 #include "registry/catalog/write/writer.h"
 #include "registry/core/registered.h"
 #include "registry/query/rows.h"
@@ -106,7 +105,7 @@ static bool register_ids_are_free(struct reg *r,
     struct reg_service instance;
     struct reg_check check;
     struct slice used = {NULL, 0};
-    if (!register_has(c, REG_REG_FREE_IDS) || r->feature_version < FEATURE_FREE_IDS) {
+    if (!register_has(c, REG_REG_FREE_IDS)) {
         return true;
     }
     if (register_has(c, REG_REG_SERVICE) &&
@@ -143,7 +142,7 @@ static void register_node(struct reg *r, const struct reg_node *requested, bool 
     node.create_index = r->state.index;
     if (rows_find_node_by_id(r, node.id, &before)) {
         is_renamed = !slice_ieq(before.name, node.name);
-        if (is_renamed && !by_server && owner_keeps_node(r, before.name)) {
+        if (is_renamed && !by_server && rows_node_is_server(r, before.name)) {
             node.id = slice_of(NULL, 0);
             is_renamed = false;
         } else {
@@ -167,12 +166,12 @@ static void register_node(struct reg *r, const struct reg_node *requested, bool 
 
 /* ---- instances ---- */
 
+/* A client agent's cache needs no such index, because its checker has a listener (registered.h). */
 void catalog_record_registration(struct reg *r, struct slice node, struct slice id)
 {
     struct reg_service instance;
-    if (r->feature_version >= FEATURE_REGISTRATION_INDEX && id.len > 0 &&
-        rows_find_service(r, node, id, &instance) && instance.create_index != r->state.index &&
-        !handover_is_client_node(r, node)) {
+    if (r->cache == NULL && id.len > 0 && rows_find_service(r, node, id, &instance) &&
+        instance.create_index != r->state.index && !handover_is_client_node(r, node)) {
         registered_index_put(r, &instance);
     }
 }
@@ -234,7 +233,7 @@ static void register_records(struct reg *r, const struct reg_register *c, struct
             out->ok = false; /* the server sends the command again */
             return;
         }
-        if (by_server || !owner_keeps_node(r, c->node.name)) {
+        if (by_server || !rows_node_is_server(r, c->node.name)) {
             register_node(r, &c->node, by_server);
         }
     }
@@ -263,9 +262,6 @@ void catalog_write_records(struct reg *r, const struct reg_register *c, struct r
 
 void catalog_refresh_checks(struct reg *r, struct slice node, const struct reg_service *registered)
 {
-    if (legacy_keeps_outdated_copies(r)) {
-        return;
-    }
     struct buf server = BUF_INIT;
     const bool has_moved = owned_has_moved(r, node, registered, &server);
     catalog_write_copies(r, has_moved ? buf_slice(&server) : node, registered->id);

@@ -91,16 +91,14 @@ static void remove_check(struct reg *r, struct slice node, struct slice check_id
 
 bool pending_is_replaced(const struct reg *r, const struct reg_check *c)
 {
-    return r->feature_version >= FEATURE_RESTORE_REGISTER && r->command_type == REG_CMD_REGISTER &&
-           reg_check_is_pending(c);
+    return r->cache == NULL && r->command_type == REG_CMD_REGISTER && reg_check_is_pending(c);
 }
 
 void pending_on_register(struct reg *r, struct slice node, struct slice service_id)
 {
     struct buf id = BUF_INIT;
     struct reg_check c;
-    if (r->feature_version >= FEATURE_RESTORE_MERGE &&
-        rows_find_check(r, node, placeholder_id(&id, service_id), &c) &&
+    if (r->cache == NULL && rows_find_check(r, node, placeholder_id(&id, service_id), &c) &&
         slice_eq(c.service_id, service_id)) {
         remove_check(r, node, buf_slice(&id));
     }
@@ -109,7 +107,7 @@ void pending_on_register(struct reg *r, struct slice node, struct slice service_
 
 void pending_on_result(struct reg *r, const struct reg_check *c)
 {
-    if (r->feature_version >= FEATURE_RESTORE_MERGE && reg_status_of(c->status) == REG_PASSING &&
+    if (r->cache == NULL && reg_status_of(c->status) == REG_PASSING &&
         reg_check_is_placeholder(c)) {
         remove_check(r, c->node, c->check_id);
     }

@@ -2,7 +2,8 @@
  *
  * A pending check is recognized by its output, so the first result ends that state. An instance
  * without a check gets a pending placeholder check, "_restored:<service ID>". The placeholder is
- * removed when it passes, or when the instance is registered again. */
+ * removed when it passes, or when the instance is registered again. Only the servers end that
+ * state: a client agent's cache receives the result. */
 #ifndef REGISTRY_RESTORE_PENDING_H_
 #define REGISTRY_RESTORE_PENDING_H_
 

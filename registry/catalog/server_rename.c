@@ -97,9 +97,6 @@ static void rename_move_node_checks(struct reg *r, struct slice from, struct sli
 
 void server_rename_finish(struct reg *r, struct slice from, struct slice to)
 {
-    if (r->feature_version < FEATURE_OWNERSHIP) {
-        return;
-    }
     struct rename_batch rest = {.ids = BUF_INIT, .last_id = BUF_INIT};
     rename_collect(r, from, none, &rest);
     rename_move_batch(r, from, to, &rest);
@@ -167,8 +164,7 @@ static bool rename_redirect(struct reg *r,
 bool server_rename_step(struct reg *r, const struct reg_node *node)
 {
     struct reg_node before;
-    if (r->feature_version < FEATURE_LAZY_DERIVED_DATA ||
-        !rows_find_node_by_id(r, node->id, &before)) {
+    if (!rows_find_node_by_id(r, node->id, &before)) {
         return false;
     }
     struct buf old_name = BUF_INIT;

@@ -111,9 +111,8 @@ void superseded_note_registration(struct reg *r, struct slice node, struct slice
 {
     struct reg_service s;
     struct siblings found;
-    if (r->feature_version < FEATURE_SUPERSEDED_INSTANCES || r->command_type != REG_CMD_REGISTER ||
-        !rows_find_service(r, node, id, &s) || s.origin != REG_ORIGIN_CLUSTER ||
-        s.create_index == r->state.index) {
+    if (r->command_type != REG_CMD_REGISTER || !rows_find_service(r, node, id, &s) ||
+        s.origin != REG_ORIGIN_CLUSTER || s.create_index == r->state.index) {
         return;
     }
     siblings_find(r, &s, 1, &found);
@@ -153,17 +152,14 @@ void apply_supersede(struct reg *r, const struct reg_supersede *c, struct reg_re
 
 /* ---- replacement by a registration ---- */
 
-static bool declares_unique(const struct reg *r, const struct reg_register *c)
+static bool declares_unique(const struct reg_register *c)
 {
-    return r->feature_version >= FEATURE_SUPERSEDED_INSTANCES &&
-           (c->flags & REG_REG_SERVICE) != 0 && (c->flags & REG_REG_UNIQUE_ID) != 0;
+    return (c->flags & REG_REG_SERVICE) != 0 && (c->flags & REG_REG_UNIQUE_ID) != 0;
 }
 
-bool superseded_by(const struct reg *r,
-                   const struct reg_register *c,
-                   const struct reg_service *other)
+bool superseded_by(const struct reg_register *c, const struct reg_service *other)
 {
-    return declares_unique(r, c) && reg_is_replaced_by(other, &c->service);
+    return declares_unique(c) && reg_is_replaced_by(other, &c->service);
 }
 
 static void replace_entry(struct reg *r,
@@ -185,7 +181,7 @@ static void replace_entry(struct reg *r,
 bool superseded_replace(struct reg *r, const struct reg_register *c, struct reg_result *out)
 {
     struct siblings found;
-    if (!declares_unique(r, c)) {
+    if (!declares_unique(c)) {
         return true;
     }
     siblings_find(r, &c->service, REG_REPLACED_MAX, &found);

@@ -2,7 +2,7 @@
  * address.
  *
  * Entries share an ID if they are equal without the address suffix (shared_id_plain()). An older
- * entry is removed in one of two ways, both from FEATURE_SUPERSEDED_INSTANCES on:
+ * entry is removed in one of two ways:
  *
  * - REG_CMD_SUPERSEDE removes it after the leader has found that it no longer responds
  *   (agent/reconciler/stale_entries.h).
@@ -46,9 +46,7 @@ void reg_each_replaced(struct reg_reader *rd,
 
 void apply_supersede(struct reg *r, const struct reg_supersede *c, struct reg_result *out);
 /* Returns true if applying @c replaces @other. */
-bool superseded_by(const struct reg *r,
-                   const struct reg_register *c,
-                   const struct reg_service *other);
+bool superseded_by(const struct reg_register *c, const struct reg_service *other);
 /* Removes the entries that @c replaces. Returns false if the registration must not continue: then
  * @out has an error, or its `ok` is false because the command has to be sent again. */
 bool superseded_replace(struct reg *r, const struct reg_register *c, struct reg_result *out);

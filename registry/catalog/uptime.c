@@ -28,9 +28,6 @@ void apply_uptime(struct reg *r, const uint32_t *step_max_ms, struct reg_result 
     (void)out; /* the command cannot fail */
     struct time_marks marks;
     uint64_t uptime_ms = 0;
-    if (r->feature_version < FEATURE_UPTIME) {
-        return;
-    }
     time_marks_load(r->tx, uptime_key, MARKS_MAX, &marks);
     if (marks.n > 0) {
         const uint64_t step_ms = r->clock_ns > marks.clock_ns

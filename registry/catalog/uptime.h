@@ -5,8 +5,7 @@
  * Instead, servers that run a deregistration timer propose REG_CMD_UPTIME periodically. Each of
  * these commands records a mark: its registry index and the uptime by the log clock (log_clock.c).
  *
- * A measured duration can be shorter than the real one, but never longer. Needs
- * FEATURE_UPTIME. */
+ * A measured duration can be shorter than the real one, but never longer. */
 #ifndef REGISTRY_UPTIME_H_
 #define REGISTRY_UPTIME_H_
 

@@ -127,11 +127,12 @@ void warmup_store_step(struct reg *r, struct slice node, struct slice id, unsign
 
 /* ---- begin and end ---- */
 
+/* A client agent's cache receives the steps of a warm-up from the servers. */
 void warmup_note(struct reg *r, struct slice node, struct slice id)
 {
     struct reg_service s;
     struct warming w;
-    if (r->feature_version >= FEATURE_ROUTE_OPTIONS && id.len > 0 &&
+    if (r->cache == NULL && id.len > 0 &&
         ((rows_find_service(r, node, id, &s) && reg_warmup_ns(&s) > 0) ||
          (atomic_load(&r->catalog->warms) && warming_find(r->tx, node, id, &w)))) {
         buf_put_bytes(&r->catalog->warming, node);
@@ -155,8 +156,7 @@ void warmup_note_process(struct reg *r,
                          const struct reg_service *before,
                          const struct reg_service *after)
 {
-    if (r->feature_version < FEATURE_PROCESS_WARMUP || r->cache != NULL ||
-        r->command_type != REG_CMD_REGISTER || reg_warmup_ns(after) == 0) {
+    if (r->cache != NULL || r->command_type != REG_CMD_REGISTER || reg_warmup_ns(after) == 0) {
         return;
     }
     const struct slice old_process = warmup_process_of(before);
@@ -183,7 +183,7 @@ static void warmup_judge(struct reg *r, struct slice node, struct slice id)
 void warmup_follow(struct reg *r, struct slice from, struct slice to, struct slice id)
 {
     struct warming w;
-    if (r->feature_version >= FEATURE_ROUTE_OPTIONS && warming_find(r->tx, from, id, &w)) {
+    if (warming_find(r->tx, from, id, &w)) {
         warming_drop(r, from, id);
         warming_put(r, to, id, &w);
     }
@@ -255,8 +255,8 @@ void warmup_settle(struct reg *r)
         warmup_judge(r, node, rd_bytes(&it));
     }
     buf_reset(&r->catalog->warming);
-    for (unsigned i = 0; i < STEPS_AT_ONCE && r->feature_version >= FEATURE_ROUTE_OPTIONS &&
-                         atomic_load(&r->catalog->warms) && take_due(r, &due_ns, &names);
+    for (unsigned i = 0;
+         i < STEPS_AT_ONCE && atomic_load(&r->catalog->warms) && take_due(r, &due_ns, &names);
          i++) {
         struct rd in = rd_of(buf_slice(&names));
         const struct slice node = rd_bytes(&in);

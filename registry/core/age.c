@@ -18,7 +18,7 @@ static const struct slice marks_key = {"clock-marks", 11};
 void age_record_entry(struct reg *r, int64_t previous_ns)
 {
     struct time_marks marks;
-    if (r->feature_version < FEATURE_LOG_AGES || previous_ns <= 0) {
+    if (previous_ns <= 0) {
         return;
     }
     atomic_store(&r->clock_offset_ms, r->clock_ns / NS_PER_MS - (int64_t)clock_boot_ms());
@@ -42,7 +42,7 @@ static uint64_t age_epoch(struct tx *tx)
 
 struct reg_now age_entry_time(struct reg *r)
 {
-    const uint64_t epoch = r->feature_version >= FEATURE_LOG_AGES ? age_epoch(r->tx) : 0;
+    const uint64_t epoch = age_epoch(r->tx);
     const int64_t clock_ms = (epoch != 0 ? r->clock_ns : r->wall_ns) / NS_PER_MS;
     return (struct reg_now){r->wall_ns, clock_ms, epoch, clock_ms};
 }

@@ -5,8 +5,8 @@
  * same on all servers, whatever their wall clocks show. Time during which all servers were stopped
  * is not counted.
  *
- * The log clock has not measured the changes before FEATURE_LOG_AGES or the last restore. Only
- * for those, the functions use the dates that the caller passes.
+ * The log clock has not measured the changes before its first mark or the last restore. Only for
+ * those, the functions use the dates that the caller passes.
  *
  * Call each function with a reader in a read transaction. */
 #ifndef REGISTRY_CORE_AGE_H_
@@ -17,8 +17,8 @@
 /* The present by both clocks. */
 struct reg_now {
     int64_t wall_ns;
-    int64_t clock_ms; /* the log clock; before FEATURE_LOG_AGES, the wall clock */
-    uint64_t epoch;   /* identifies this cluster's log clock; 0 before FEATURE_LOG_AGES */
+    int64_t clock_ms; /* the log clock; without an epoch, the wall clock */
+    uint64_t epoch;   /* identifies this cluster's log clock; 0 before its first mark */
     int64_t entry_ms; /* the log clock of the last entry; no later entry has a lower one */
 };
 

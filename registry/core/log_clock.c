@@ -2,17 +2,14 @@
  * (command.h). All servers come to the same time, and nobody's time of day can end a lock's delay
  * early or late.
  *
- * It began with the time of day, and its times look like one: older servers, which go by that, find
- * the same rows. While there is one, all do as it does. The clock is in a row of T_META, with the
- * entry that it belongs to:
+ * It starts at the time of day. The clock is in a row of T_META, with the entry that it belongs to:
  *
  *     "clock" -> u64 Raft index, i64 ns
  *
- * If that is not the entry before this one, an older server has applied some, and the clock begins
- * anew, on all servers at the same entry: an entry's rules are the same for all.
+ * If the row is missing or does not belong to the previous entry, the clock starts again.
  *
- * From FEATURE_CLOCK_FILTER on, a second row holds the filter that compares the entries' wall time
- * with this clock. An outage of the whole cluster looks like a jump, which only delays deletions.
+ * A second row holds the filter that compares the entries' wall time with this clock. An outage of
+ * the whole cluster looks like a jump, which only delays deletions.
  *
  *     "clock-jump" -> i64 trusted offset, i64 pending offset, i64 pending since */
 #include "registry/core/log_clock.h"
@@ -52,7 +49,7 @@ static struct jump_filter jump_filter_read(struct reg *r)
 {
     struct jump_filter filter = {.started = false};
     struct slice v;
-    if (r->feature_version >= FEATURE_CLOCK_FILTER && tx_get(r->tx, T_META, jump_key, &v)) {
+    if (tx_get(r->tx, T_META, jump_key, &v)) {
         struct rd it = rd_of(v);
         filter.started = true;
         filter.trusted_offset_ns = (int64_t)rd_u64(&it);
@@ -88,9 +85,6 @@ int64_t clock_confirmed_ns(struct reg *r)
 void clock_step(struct reg *r, const struct reg_batch *batch, uint64_t raft_index)
 {
     r->clock_ns = batch->wall_ns;
-    if (batch->feature_version < FEATURE_LOG_CLOCK) {
-        return;
-    }
     int64_t before;
     const bool continues = clock_read(r, r->state.raft_index, &before);
     if (continues) {
@@ -101,16 +95,13 @@ void clock_step(struct reg *r, const struct reg_batch *batch, uint64_t raft_inde
     buf_put_u64(&r->scratch, (uint64_t)r->clock_ns);
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "clock");
     tx_put(r->tx, T_META, clock_key, buf_slice(&r->scratch));
-    if (batch->feature_version >= FEATURE_CLOCK_FILTER) {
-        jump_filter_step(r, batch->wall_ns, !continues);
-    }
+    jump_filter_step(r, batch->wall_ns, !continues);
     atomic_store(&r->last_entry_ms, clock_boot_ms());
     age_record_entry(r, continues ? before : r->clock_ns);
 }
 
 bool clock_is_before(const struct reg *r, int64_t until_ns, int64_t lasts_ns)
 {
-    /* What is further away was written by another clock: in an archive, or by an older server. */
-    return r->clock_ns < until_ns &&
-           (r->feature_version < FEATURE_LOG_CLOCK || until_ns - r->clock_ns <= lasts_ns);
+    /* What is further away was written by another clock, such as that of an archive. */
+    return r->clock_ns < until_ns && until_ns - r->clock_ns <= lasts_ns;
 }

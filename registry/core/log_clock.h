@@ -14,8 +14,7 @@ int64_t clock_stored_ns(struct tx *tx);
 bool clock_is_before(const struct reg *r, int64_t until_ns, int64_t lasts_ns);
 
 /* Returns the wall time of the entry that is being applied, less any forward jump that has not yet
- * lasted an hour by the log clock (base/jump_filter.h). It is the same on all servers. Below
- * FEATURE_CLOCK_FILTER it is the entry's wall time. */
+ * lasted an hour by the log clock (base/jump_filter.h). It is the same on all servers. */
 int64_t clock_confirmed_ns(struct reg *r);
 
 #endif

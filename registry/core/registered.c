@@ -2,8 +2,8 @@
  *
  *     "registered", CreateIndex, ID -> u64 index of the latest repeated registration
  *
- * A server that ran an older version for a while may have other rows than its peers. A command's
- * result depends only on rows that are newer than its decision, which all servers have. */
+ * Servers can differ in the rows that earlier releases wrote. A command's result depends only on
+ * rows that are newer than its decision, which all servers have. */
 #include "registry/core/registered.h"
 
 #include <inttypes.h>

@@ -4,9 +4,8 @@
  * shows that the instance has a new process. Two mechanisms preserve that fact:
  *
  * - A listener receives the checks that were registered again. It exists only in memory, so it
- *   works at every feature version and on client agents.
- * - The state has the index of an instance's latest registration. Before
- *   FEATURE_REGISTRATION_INDEX, it has one only for a shared ID. Snapshots omit these indexes. */
+ *   also works on client agents.
+ * - The state has the index of an instance's latest registration. Snapshots omit these indexes. */
 #ifndef REGISTRY_CORE_REGISTERED_H_
 #define REGISTRY_CORE_REGISTERED_H_
 

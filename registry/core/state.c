@@ -4,16 +4,16 @@
 #include "registry/core/state.h"
 
 /* Schema 1 has neither the number of kinds nor the hash. Schema 3 has the layout of schema 2. It
- * marks a state whose checks can have reg_check.since, so that older versions refuse it at once. */
-enum { SCHEMA_BARE = 1, SCHEMA = 2, SCHEMA_SINCE = 3 };
+ * marks a state whose checks can have reg_check.since. */
+enum { SCHEMA_BARE = 1, SCHEMA_SINCE = 3 };
 
 const struct slice state_key = {"state", 5};
 const struct slice restored_key = {"restored", 8};
 static const struct slice version_key = {"rules", 5};
 
-void state_encode(struct buf *b, const struct state *s, uint8_t feature_version)
+void state_encode(struct buf *b, const struct state *s)
 {
-    buf_put_u32(b, feature_version >= FEATURE_HISTORY ? SCHEMA_SINCE : SCHEMA);
+    buf_put_u32(b, SCHEMA_SINCE);
     buf_put_u64(b, s->raft_index);
     buf_put_u64(b, s->raft_term);
     buf_put_u64(b, s->index);
@@ -67,7 +67,7 @@ void feature_version_load(struct reg *r, struct tx *tx)
     atomic_store(&r->published_version, feature_version_stored(tx));
 }
 
-uint8_t feature_version_store(struct reg *r)
+void feature_version_store(struct reg *r)
 {
     const uint8_t before = feature_version_stored(r->tx);
     const char now = (char)r->feature_version;
@@ -75,5 +75,4 @@ uint8_t feature_version_store(struct reg *r)
         tx_put(r->tx, T_META, version_key, slice_of(&now, 1));
     }
     atomic_store(&r->published_version, r->feature_version);
-    return before;
 }

@@ -30,7 +30,7 @@ struct state {
 };
 
 /* Returns true if work awaits garbage collection (registry/gc/). The flag uses a field that is
- * otherwise unused for table-wide kinds, so that older versions can read the row. */
+ * otherwise unused for table-wide kinds. */
 static inline bool state_lags(const struct state *s)
 {
     return s->gone[REG_W_KVS] != 0;
@@ -157,8 +157,7 @@ bool txn_goes_on(struct reg *r, uint32_t steps);
 extern const struct slice state_key;
 extern const struct slice restored_key; /* reg_restored_index() */
 
-/* Encodes @s in a format that servers of @feature_version can read. */
-void state_encode(struct buf *b, const struct state *s, uint8_t feature_version);
+void state_encode(struct buf *b, const struct state *s);
 /* Returns 0 or E_CORRUPT. */
 int state_decode(struct slice raw, struct state *s);
 /* Returns true if only versions that record history have written the state. */
@@ -168,7 +167,7 @@ bool state_has_history(struct tx *tx);
 uint8_t feature_version_stored(struct tx *tx);
 /* Publishes that version. */
 void feature_version_load(struct reg *r, struct tx *tx);
-/* Stores and publishes r->feature_version. Returns the previous version, or 0. */
-uint8_t feature_version_store(struct reg *r);
+/* Stores and publishes r->feature_version. */
+void feature_version_store(struct reg *r);
 
 #endif

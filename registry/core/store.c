@@ -120,7 +120,7 @@ void reg_commit(struct reg *r)
         return;
     }
     buf_reset(&r->scratch);
-    state_encode(&r->scratch, &r->state, reg_feature_version(r));
+    state_encode(&r->scratch, &r->state);
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "state row");
     tx_put(r->tx, T_META, state_key, buf_slice(&r->scratch));
     r->hooks->before_commit(r);

@@ -5,7 +5,7 @@
  * marks therefore grows with their age, and the error stays a small fraction of a duration. The
  * first mark is never removed.
  *
- * A table is one row of T_META, which older versions ignore and snapshots do not contain:
+ * A table is one row of T_META, which snapshots do not contain:
  *
  *     i64 log clock of the newest mark, then (u64 index, u64 time in ms), oldest first */
 #ifndef REGISTRY_CORE_TIME_MARKS_H_

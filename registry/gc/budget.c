@@ -27,11 +27,6 @@ bool gc_has_lagged(const struct reg *r)
     return r->gc->lagged;
 }
 
-bool gc_defers_derived_data(const struct reg *r)
-{
-    return r->gc->defers_derived_data;
-}
-
 void gc_set_lag(struct reg *r, bool lags)
 {
     r->state.gone[REG_W_KVS] = lags ? 1 : 0;
@@ -49,20 +44,21 @@ static unsigned inline_rows_left(const struct reg *r, enum gc_cost row_cost_us)
 
 unsigned gc_inline_count_max(const struct reg *r, enum gc_cost row_cost_us)
 {
+    if (r->cache != NULL) {
+        return UINT32_MAX;
+    }
     const unsigned left = inline_rows_left(r, row_cost_us);
-    return r->feature_version < FEATURE_LAZY_DELETE ? UINT32_MAX
-                                                    : MAX(left, r->gc->inline_rows_min) + 1;
+    return MAX(left, r->gc->inline_rows_min) + 1;
 }
 
 bool gc_inline_is_full(const struct reg *r)
 {
-    return r->feature_version >= FEATURE_LAZY_DELETE && r->gc->inline_us >= r->gc->inline_max_us;
+    return r->gc->inline_us >= r->gc->inline_max_us;
 }
 
 bool gc_allows_inline(struct reg *r, unsigned n, enum gc_cost row_cost_us)
 {
-    if (r->feature_version >= FEATURE_LAZY_DELETE && n > r->gc->inline_rows_min &&
-        n > inline_rows_left(r, row_cost_us)) {
+    if (r->cache == NULL && n > r->gc->inline_rows_min && n > inline_rows_left(r, row_cost_us)) {
         r->gc->inline_us += n / COUNTED_ROWS_PER_US; /* the caller has counted the rows */
         return false;
     }
@@ -94,14 +90,10 @@ uint32_t gc_tombstone_seq_next(struct reg *r)
     return n;
 }
 
-bool gc_budget_reset(struct reg *r)
+void gc_budget_reset(struct reg *r)
 {
-    const uint8_t before = tx_lags(r->tx) ? feature_version_stored(r->tx) : 0;
     r->gc->inline_us = 0;
-    r->gc->defers_derived_data =
-        r->feature_version >= FEATURE_LAZY_DERIVED_DATA || before >= FEATURE_LAZY_DERIVED_DATA;
     r->gc->lagged = tx_lags(r->tx);
-    return r->feature_version >= FEATURE_LAZY_DELETE && r->feature_version >= before;
 }
 
 unsigned gc_step_budget_us(const struct reg *r)

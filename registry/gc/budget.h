@@ -31,7 +31,7 @@ static inline unsigned gc_overflow_pages(struct slice value)
 }
 
 /* Return whether a command may process @n rows immediately, and if so charge them to the entry.
- * Always true before FEATURE_LAZY_DELETE. */
+ * Always true in a client agent's cache, which has no later entries to complete the work. */
 bool gc_allows_inline(struct reg *r, unsigned n, enum gc_cost row_cost_us);
 /* Return the number of rows at which a caller can stop counting for gc_allows_inline(), or
  * UINT32_MAX if any number is allowed. */
@@ -41,9 +41,8 @@ bool gc_inline_is_full(const struct reg *r);
 
 /* Return the initial state, or NULL if memory is exhausted. free() releases it. */
 struct gc_state *gc_state_new(void);
-/* Start an entry. Return false if it must complete all pending work first, because its feature
- * version lacks lazy deletion or is lower than the version that deferred the work. */
-bool gc_budget_reset(struct reg *r);
+/* Start the budget of an entry. */
+void gc_budget_reset(struct reg *r);
 /* Return the budget for the garbage collection at the end of an entry. */
 unsigned gc_step_budget_us(const struct reg *r);
 
@@ -51,8 +50,6 @@ unsigned gc_step_budget_us(const struct reg *r);
 void gc_set_lag(struct reg *r, bool lags);
 /* Return whether work awaited garbage collection at some time during this entry. */
 bool gc_has_lagged(const struct reg *r);
-/* Return whether derived data is updated when its rows are collected. */
-bool gc_defers_derived_data(const struct reg *r);
 
 /* Allocate a sequence number, which distinguishes the key tombstones that are written later for one
  * command. */

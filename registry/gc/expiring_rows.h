@@ -1,7 +1,7 @@
 /* Sets of replicated rows in T_META with a limited number and age. For registry/ only.
  *
  * A row expires by the log clock, counted from its last write. A full set evicts its oldest row.
- * Older versions ignore the rows, snapshots do not contain them, and a restore keeps them. */
+ * Snapshots do not contain the rows, and a restore keeps them. */
 #ifndef REGISTRY_GC_EXPIRING_ROWS_H_
 #define REGISTRY_GC_EXPIRING_ROWS_H_
 

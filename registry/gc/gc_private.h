@@ -13,7 +13,6 @@ struct gc_state {
     uint32_t inline_rows_min; /* GC_INLINE_ROWS_MIN, except in tests */
     uint32_t step_us;         /* GC_STEP_US, except in tests */
     bool lagged;              /* state_lags() was true at some time during this entry */
-    bool defers_derived_data; /* FEATURE_LAZY_DERIVED_DATA applies to the pending work */
 };
 
 #endif

@@ -24,8 +24,7 @@ struct slice resume_cursor_get(struct reg *r,
 {
     struct key k;
     struct slice v;
-    if (r->feature_version >= FEATURE_LAZY_DERIVED_DATA &&
-        tx_get(r->tx, T_META, cursor_key(&k, kind, node), &v)) {
+    if (tx_get(r->tx, T_META, cursor_key(&k, kind, node), &v)) {
         return gc_copy(id, v);
     }
     return buf_slice(id);
@@ -34,9 +33,6 @@ struct slice resume_cursor_get(struct reg *r,
 void resume_cursor_put(struct reg *r, enum resume_kind kind, struct slice node, struct slice id)
 {
     struct key k;
-    if (r->feature_version < FEATURE_LAZY_DERIVED_DATA) {
-        return;
-    }
     if (id.len > 0) {
         tx_put(r->tx, T_META, cursor_key(&k, kind, node), id);
     } else {

@@ -2,8 +2,8 @@
  *
  * A tombstone cannot describe rows that move, or that are interleaved with rows that stay. Each
  * command then processes some of a node's rows, and stores its position for the next one. The
- * cursor only avoids repeated scans: an operation that must reach every row scans again at its end.
- * Before FEATURE_LAZY_DERIVED_DATA no cursor is stored, and one command processes all rows. */
+ * cursor only avoids repeated scans: an operation that must reach every row scans again at its
+ * end. */
 #ifndef REGISTRY_GC_RESUME_CURSOR_H_
 #define REGISTRY_GC_RESUME_CURSOR_H_
 

@@ -5,7 +5,7 @@
  *                 u8 254, BE u56 MVCC_NUMBER_MAX            -> u64 last indexed number
  *
  * As rows of T_VERSIONS, these expire with the history, count towards its size, and are discarded
- * when a restore replaces it. Snapshots omit them. Older versions ignore and expire them.
+ * when a restore replaces it. Snapshots omit them.
  *
  * The index is built from the journal, in batches between log entries. The same code therefore
  * indexes new changes, restored history and the history of older versions. */

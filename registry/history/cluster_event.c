@@ -1,4 +1,4 @@
-/* Stores cluster events in T_META, where older versions ignore them:
+/* Stores cluster events in T_META:
  *
  *     "cluster-event" u64 ~position -> i64 Unix time in ms, bytes author, election report
  *     "election"                    -> u64 term, u8 decided, bytes name of the leader
@@ -128,9 +128,7 @@ static void event_add(struct reg *r,
 
 void cluster_events_add_restore(struct reg *r, struct slice by)
 {
-    if (r->feature_version >= FEATURE_CLUSTER_EVENTS) {
-        event_add(r, REG_EVENT_RESTORE, &(struct reg_election){.term = 0}, by);
-    }
+    event_add(r, REG_EVENT_RESTORE, &(struct reg_election){.term = 0}, by);
 }
 
 /* The first report of a term records the leader. The first report with a finding decides whether
@@ -142,7 +140,7 @@ void apply_election(struct reg *r, const struct reg_election *election, struct r
     (void)out; /* a report is never rejected */
     const struct slice none = {NULL, 0};
     struct slice row;
-    if (r->feature_version < FEATURE_CLUSTER_EVENTS || election->term != r->raft_term) {
+    if (election->term != r->raft_term) {
         return;
     }
     struct rd in = rd_of(tx_get(r->tx, T_META, election_key, &row) ? row : none);

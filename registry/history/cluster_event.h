@@ -3,7 +3,7 @@
  * A server reports each election that it observes (raft/election_watch.h). The state machine turns
  * the reports of one term into one leader event and one event for each outage. Events have an index
  * like any other change and expire with the history, but touch no watch key. Snapshots do not
- * contain them, and they are recorded only from FEATURE_CLUSTER_EVENTS on. */
+ * contain them. */
 #ifndef REGISTRY_CLUSTER_EVENT_H_
 #define REGISTRY_CLUSTER_EVENT_H_
 

@@ -215,7 +215,7 @@ static void check_limits(struct reg *reg, bool force)
 bool reg_history_due(struct reg *reg, struct buf *command)
 {
     const uint64_t index = atomic_exchange(&reg->history->next_floor, 0);
-    if (index == 0 || reg_feature_version(reg) < FEATURE_HISTORY) {
+    if (index == 0) {
         return false;
     }
     reg_command_history(command,

@@ -10,8 +10,7 @@
 #include "base/err.h"
 #include "registry/core/history_read.h"
 
-/* The values are stored in the log. Those from REG_HISTORY_ERASE_KEY on require
- * FEATURE_ERASING_PURGE. */
+/* The values are stored in the log. */
 enum reg_history_verb {
     REG_HISTORY_FORGET = 1, /* raises the floor to @index; only the leader proposes it */
     /* These erase a limited number of the versions of a key, or of the token with the accessor ID

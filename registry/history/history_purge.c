@@ -167,7 +167,7 @@ void history_apply_purge(struct reg *reg, const struct reg_history_op *op)
         purge_prefix(reg->tx, op->key);
         return;
     }
-    if (op->verb == REG_HISTORY_PURGE_KEY && reg->feature_version >= FEATURE_ERASING_PURGE) {
+    if (op->verb == REG_HISTORY_PURGE_KEY) {
         /* Collect a lazily deleted row, so that the last command finds its value in history. */
         dead_session_settle_key(reg, op->key);
         range_tombstone_split(reg, T_KV, key_slice(&key));
@@ -186,14 +186,12 @@ void history_apply_purge(struct reg *reg, const struct reg_history_op *op)
     }
 }
 
-static bool awaits_collection(const struct mvcc_purge *row, const struct reg_purge *purge)
+static bool token_awaits_collection(const struct mvcc_purge *row, struct slice accessor)
 {
     struct slice value;
     struct reg_acl token;
-    struct reg_kv kv;
     return tx_get(row->tx, row->row.table, row->row.key, &value) &&
-           !(purge->is_token ? acl_get(row->tx, REG_ACL_TOKEN, purge->name, &token)
-                             : kv_get_entry(row->tx, purge->name, &kv));
+           !acl_get(row->tx, REG_ACL_TOKEN, accessor, &token);
 }
 
 /* Return whether a key below @prefix has a row, even one that awaits garbage collection. */
@@ -219,31 +217,26 @@ static int next_for_prefix(struct tx *tx, struct reg_purge *purge)
     return prefix_has_rows(tx, purge->name) ? E_BUSY : 0;
 }
 
-int reg_purge_next(struct reg_reader *reader, struct reg_purge *purge, uint8_t features)
+int reg_purge_next(struct reg_reader *reader, struct reg_purge *purge)
 {
     if (purge->is_prefix) {
         return next_for_prefix(reader->tx, purge);
     }
-    const bool erases = features >= FEATURE_ERASING_PURGE;
     const uint8_t step = purge->is_token ? REG_HISTORY_PURGE_TOKEN : REG_HISTORY_PURGE_KEY;
     struct reg_history_op *op = &purge->command;
     struct key key;
     const struct mvcc_purge row = purged_row_of(reader->tx, purge->is_token, purge->name, &key);
     if (op->verb == 0) {
         *op = (struct reg_history_op){step, mvcc_purge_newest(&row, MVCC_PURGE_ALL), purge->name};
-        return (purge->is_token || !erases) && awaits_collection(&row, purge) ? E_BUSY : 0;
+        return purge->is_token && token_awaits_collection(&row, purge->name) ? E_BUSY : 0;
     }
     if (op->verb == step) {
-        /* Older releases also count the creations of a key toward their limit. */
-        const uint64_t key_versions = erases ? PURGE_KEY_VERSIONS : PURGE_KEY_VERSIONS / 2;
         (void)mvcc_purge_skip(&row, &op->index,
-                              purge->is_token ? PURGE_TOKEN_VERSIONS : key_versions);
-        if (op->index == 0 && erases) {
+                              purge->is_token ? PURGE_TOKEN_VERSIONS : PURGE_KEY_VERSIONS);
+        if (op->index == 0) {
             op->verb = purge->is_token ? REG_HISTORY_ERASE_TOKEN : REG_HISTORY_ERASE_KEY;
         }
-        if (op->index != 0 || erases) {
-            return 0;
-        }
+        return 0;
     }
     uint64_t from = MVCC_PURGE_ALL;
     purge->versions = mvcc_purge_skip(&row, &from, MVCC_PURGE_ALL);

@@ -2,8 +2,7 @@
  *
  * A purge keeps each version of a key in history, with its flags, indexes, time and author, but
  * removes the value and marks the version. The marker is a lock index that no key can reach. It is
- * part of the stored record, so historical reads, the change log and snapshots all carry it, and
- * releases that do not know the marker can still decode the record. */
+ * part of the stored record, so historical reads, the change log and snapshots all carry it. */
 #ifndef REGISTRY_HISTORY_HISTORY_PURGE_H_
 #define REGISTRY_HISTORY_HISTORY_PURGE_H_
 
@@ -31,11 +30,11 @@ struct reg_purge {
 };
 
 /* Set purge->command to the next command, after the previous one has been applied. Call it between
- * reg_read_begin() and reg_read_end(). @features is the result of reg_feature_version().
+ * reg_read_begin() and reg_read_end().
  *
  * Returns 0; E_EOF if the purge is complete; or E_BUSY if the row awaits a garbage collection that
  * a purge cannot perform, or if a key below the prefix still has a row. */
-int reg_purge_next(struct reg_reader *reader, struct reg_purge *purge, uint8_t features);
+int reg_purge_next(struct reg_reader *reader, struct reg_purge *purge);
 
 /* The remaining functions are for registry/ only. @record is a valid row of T_KV or T_ACL. */
 

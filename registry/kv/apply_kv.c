@@ -220,16 +220,13 @@ void kv_collect_key(struct reg *r, const struct range_tombstone *range, struct s
         session_unhold(r, e.session, e.key);
     }
     kv_take_out(r, e.key, range->index, range->clock_ns);
-    if (gc_defers_derived_data(r)) {
-        routes_note_key(r, e.key);
-    }
+    routes_note_key(r, e.key);
 }
 
 /* Returns true if the deletion of @prefix must keep the reserved keys below it. */
-static bool tree_keeps_reserved(const struct reg *r, struct slice prefix)
+static bool tree_keeps_reserved(struct slice prefix)
 {
-    return r->feature_version >= FEATURE_RESERVED_KEYS && !kv_is_reserved(prefix) &&
-           slice_starts(SLICE_LIT(ROUTE_FALLBACK_PREFIX), prefix);
+    return !kv_is_reserved(prefix) && slice_starts(SLICE_LIT(ROUTE_FALLBACK_PREFIX), prefix);
 }
 
 /* Appends the records of the reserved keys. The limits exceed what the leader writes. */
@@ -265,7 +262,7 @@ static void collect(struct reg *r, struct slice prefix, struct key *at, struct b
         struct reg_kv e;
         stored_must(reg_kv_decode(v, &e), "key");
         if (slice_starts(e.key, prefix) &&
-            !(kv_is_reserved(e.key) && tree_keeps_reserved(r, prefix))) {
+            !(kv_is_reserved(e.key) && tree_keeps_reserved(prefix))) {
             buf_put_bytes(keys, e.key);
             n++;
         }
@@ -280,7 +277,7 @@ static void collect(struct reg *r, struct slice prefix, struct key *at, struct b
 static void bury_tree(struct reg *r, struct slice prefix)
 {
     struct buf reserved = BUF_INIT;
-    if (tree_keeps_reserved(r, prefix)) {
+    if (tree_keeps_reserved(prefix)) {
         tree_copy_reserved(r, &reserved);
     }
     if (range_tombstone_add(r, T_KV, prefix)) {
@@ -339,19 +336,15 @@ static unsigned weigh_tree(struct reg *r, struct slice prefix, unsigned max)
 static void delete_tree(struct reg *r, struct slice prefix)
 {
     const unsigned max = gc_inline_count_max(r, COST_KEY_US);
-    const bool more = r->feature_version >= FEATURE_LAZY_DERIVED_DATA;
-    if (max == UINT32_MAX || prefix.len > KV_PLAIN_MAX || (!more && slice_starts(prefix, routes))) {
+    if (prefix.len > KV_PLAIN_MAX) {
         delete_each(r, prefix);
         return;
     }
-    const unsigned n = more ? weigh_tree(r, prefix, max) : live_count(r->tx, T_KV, prefix, max);
-    const unsigned dear = more ? count_routes(r, prefix, n, max) : 0;
+    const unsigned n = weigh_tree(r, prefix, max);
+    const unsigned dear = count_routes(r, prefix, n, max);
     if (gc_allows_inline(r, n + ROUTE_KEYS * dear, COST_KEY_US)) {
         delete_each(r, prefix);
         return;
-    }
-    if (!more && slice_starts(routes, prefix)) {
-        delete_each(r, routes);
     }
     bury_tree(r, prefix);
 }

@@ -71,7 +71,7 @@ static bool collect_batch(struct reg *r, struct slice node, struct buf *ids)
 /* Moves the next batch of @from to the nodes @to. Returns true if more sessions follow. */
 static bool move_batch(struct reg *r, struct slice from, struct reg_list to)
 {
-    if (r->feature_version < FEATURE_CLUSTER_SESSIONS || reg_list_count(to) == 0) {
+    if (reg_list_count(to) == 0) {
         return false;
     }
     struct buf ids = BUF_INIT;
@@ -165,16 +165,14 @@ bool sessions_rename_batch(struct reg *r, struct slice from, struct slice to)
 void sessions_rename(struct reg *r, struct slice from, struct slice to)
 {
     struct buf storage = BUF_INIT;
-    if (r->feature_version >= FEATURE_CLUSTER_SESSIONS) {
-        move_all(r, from, single_node(to, &storage));
-    }
+    move_all(r, from, single_node(to, &storage));
     buf_fini(&storage);
 }
 
 void sessions_evacuate(struct reg *r, struct slice node)
 {
     struct buf storage = BUF_INIT;
-    if (r->feature_version >= FEATURE_CLUSTER_SESSIONS && rows_node_is_server(r, node)) {
+    if (rows_node_is_server(r, node)) {
         move_all(r, node, other_servers(r, node, &storage));
     }
     buf_fini(&storage);
@@ -183,8 +181,7 @@ void sessions_evacuate(struct reg *r, struct slice node)
 struct slice session_initial_node(struct reg *r, const struct reg_session *s, struct buf *storage)
 {
     struct reg_node node;
-    if (r->feature_version < FEATURE_CLUSTER_SESSIONS || !reg_session_is_movable(s) ||
-        rows_find_node(r, s->node, &node)) {
+    if (!reg_session_is_movable(s) || rows_find_node(r, s->node, &node)) {
         return s->node;
     }
     const struct slice other = choose_node(other_servers(r, s->node, storage), s->id);

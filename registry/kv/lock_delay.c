@@ -27,8 +27,7 @@ void lock_delay_put(struct reg *r, struct slice key, int64_t clock_ns, int64_t d
         return;
     }
     delay_ns = delay_ns > REG_LOCK_DELAY_MAX_NS ? REG_LOCK_DELAY_MAX_NS : delay_ns;
-    int64_t until = clock_ns + delay_ns +
-                    (r->feature_version < FEATURE_LOG_CLOCK ? 0 : REG_STEP_NS); /* never early */
+    int64_t until = clock_ns + delay_ns + REG_STEP_NS; /* never early */
     key_kv(&k, key);
     put_be(order, (uint64_t)until, 8);
     put_be(order + 8, r->state.index, 8);

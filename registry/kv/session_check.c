@@ -50,9 +50,7 @@ static void tell(struct reg *r, const struct reg_session *s, bool alive)
     if (s->name.len == 0) {
         return; /* no check can name it */
     }
-    rows_mirror_ids(r, s->node, s->name,
-                    r->feature_version < FEATURE_SESSION_CHECK_LIMIT ? SIZE_MAX : MIRRORS_MAX,
-                    &ids);
+    rows_mirror_ids(r, s->node, s->name, MIRRORS_MAX, &ids);
     for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
         set_check(r, s, rd_bytes(&it), alive);
     }
@@ -94,7 +92,7 @@ void session_collected(struct reg *r, const struct reg_session *s, uint64_t inde
 {
     struct buf ids = BUF_INIT;
     struct reg_check c;
-    if (s->name.len > 0 && gc_defers_derived_data(r)) {
+    if (s->name.len > 0) {
         rows_mirror_ids(r, s->node, s->name, MIRRORS_MAX, &ids);
     }
     for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {

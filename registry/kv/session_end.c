@@ -15,13 +15,13 @@ enum { HELD_AT_ONCE = 1000, LOOKED_AT = 500 };
 
 static const struct slice none = {NULL, 0};
 
-/* Up to HELD_AT_ONCE keys that the session holds and that begin with @below, copied. */
-static void collect_held(struct reg *r, struct slice id, struct slice below, struct buf *keys)
+/* Up to HELD_AT_ONCE keys that the session holds, copied. */
+static void collect_held(struct reg *r, struct slice id, struct buf *keys)
 {
     struct key from;
     struct slice k;
     struct slice v;
-    session_held_key(&from, id, below);
+    session_held_key(&from, id, none);
     void *c = tx_cursor(r->tx, T_HELD);
     bool more = tx_seek(c, key_slice(&from), &k, &v);
     for (int n = 0; more && n < HELD_AT_ONCE && slice_starts(k, key_slice(&from)); n++) {
@@ -59,12 +59,12 @@ static bool holds_any(struct reg *r, struct slice id)
 }
 
 /* Each turn takes at least one row out of T_HELD. */
-static void let_go(struct reg *r, const struct reg_session *s, struct slice below)
+static void let_go(struct reg *r, const struct reg_session *s)
 {
     struct buf keys = BUF_INIT;
     do {
         buf_reset(&keys);
-        collect_held(r, s->id, below, &keys);
+        collect_held(r, s->id, &keys);
         struct rd it = rd_of(buf_slice(&keys));
         while (rd_left(&it) > 0 && txn_goes_on(r, STEPS_DELETE)) {
             struct slice key = rd_bytes(&it);
@@ -79,22 +79,16 @@ static void let_go(struct reg *r, const struct reg_session *s, struct slice belo
     buf_fini(&keys);
 }
 
-/* Does the session hold so many keys that they are left for later? Before FEATURE_LAZY_DERIVED_DATA
- * those that have a say in routes are not. */
+/* Does the session hold so many keys that they are left for later? */
 static bool bury_session(struct reg *r, const struct reg_session *s)
 {
     struct key k;
     session_held_key(&k, s->id, none);
     const unsigned max = gc_inline_count_max(r, COST_KEY_US);
-    if (max == UINT32_MAX ||
-        gc_allows_inline(r, live_count(r->tx, T_HELD, key_slice(&k), max), COST_KEY_US)) {
+    if (gc_allows_inline(r, live_count(r->tx, T_HELD, key_slice(&k), max), COST_KEY_US)) {
         return false;
     }
-    if (r->feature_version >= FEATURE_LAZY_DERIVED_DATA) {
-        routes_note_range_delete(r);
-    } else {
-        let_go(r, s, SLICE_LIT("routes/"));
-    }
+    routes_note_range_delete(r);
     if (holds_any(r, s->id)) {
         index_bump(r, REG_W_KVS, none);
     }
@@ -111,7 +105,7 @@ void session_end(struct reg *r, struct slice id)
     if (session_keep(r, id, &keep, &s)) {
         if (!bury_session(r, &s)) {
             session_drop(r, &s);
-            let_go(r, &s, none);
+            let_go(r, &s);
         }
         index_bump(r, REG_W_SESSIONS, none);
         session_ended(r, &s);
@@ -137,33 +131,6 @@ static bool is_crowded(struct reg *r, enum table t, const struct key *prefix)
     return n > LOOKED_AT;
 }
 
-/* Those of the sessions below @prefix end now that hold a key which has a say in routes. */
-static void end_route_holders(struct reg *r, enum table t, const struct key *prefix)
-{
-    const struct slice routes = SLICE_LIT("routes/");
-    struct buf ids = BUF_INIT;
-    struct slice k;
-    struct slice v;
-    struct live l = live_begin(r->tx, T_KV, routes);
-    for (bool more = live_seek(&l, routes, &k, &v); more; more = live_next(&l, &k, &v)) {
-        struct reg_kv e;
-        struct key row = *prefix;
-        stored_must(reg_kv_decode(v, &e), "key");
-        for (size_t i = 0; i < e.session.len && row.len < sizeof row.p; i++) {
-            row.p[row.len++] = slice_lower(e.session.p[i]);
-        }
-        if (e.session.len > 0 && live_get(r->tx, t, key_slice(&row), &v)) {
-            buf_put_bytes(&ids, e.session);
-        }
-    }
-    live_end(&l);
-    stored_must(buf_ok(&ids) ? 0 : E_NOMEM, "list of sessions");
-    for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
-        session_end(r, rd_bytes(&it));
-    }
-    buf_fini(&ids);
-}
-
 /* Does one of the sessions below @prefix hold a key? As holds_any(). */
 static bool may_hold_keys(struct reg *r, enum table t, const struct key *prefix)
 {
@@ -179,26 +146,15 @@ static bool may_hold_keys(struct reg *r, enum table t, const struct key *prefix)
     return hold;
 }
 
-/* So many sessions end that the rest is left for later. Before FEATURE_LAZY_DERIVED_DATA not where
- * checks follow sessions. @crowded: there are very many dead ones among them. */
-static bool bury_rest(struct reg *r,
+/* So many sessions end that the rest is left for later. @crowded: there are very many dead ones
+ * among them. */
+static void bury_rest(struct reg *r,
                       enum table t,
                       const struct key *prefix,
                       struct slice node,
                       bool crowded)
 {
-    struct key k;
-    session_node_key(&k, node, none);
-    if (r->feature_version < FEATURE_LAZY_DELETE ||
-        (r->feature_version < FEATURE_LAZY_DERIVED_DATA &&
-         live_any(r->tx, T_MIRRORS, key_slice(&k)))) {
-        return false;
-    }
-    if (r->feature_version >= FEATURE_LAZY_DERIVED_DATA) {
-        routes_note_range_delete(r);
-    } else {
-        end_route_holders(r, t, prefix);
-    }
+    routes_note_range_delete(r);
     const bool hold = crowded || may_hold_keys(r, t, prefix);
     if (range_tombstone_add(r, t, key_slice(prefix))) {
         if (hold) {
@@ -211,10 +167,7 @@ static bool bury_rest(struct reg *r,
     if (t == T_SESSION_BY_NODE) { /* so that its checks find them dead at once */
         (void)range_tombstone_add(r, T_SESSION_BY_CHECK, key_slice(prefix));
     }
-    if (r->feature_version >= FEATURE_LAZY_DERIVED_DATA) {
-        sessions_note_range_delete(r, node);
-    }
-    return true;
+    sessions_note_range_delete(r, node);
 }
 
 /* End each session whose key @t lists under @prefix, a complete component. Each turn takes a row
@@ -223,13 +176,17 @@ static void end_under(struct reg *r, enum table t, struct key *prefix, struct sl
 {
     char id[SESSION_ID_SIZE];
     key_separator(prefix);
-    bool done = is_crowded(r, t, prefix) && bury_rest(r, t, prefix, node, true);
-    while (!done && txn_goes_on(r, STEPS_DELETE) && session_first_under(r, t, prefix, id)) {
-        done = gc_inline_is_full(r) && bury_rest(r, t, prefix, node, false);
-        if (!done) {
-            (void)gc_allows_inline(r, 1, COST_SESSION_US); /* it counts */
-            session_end(r, slice_of(id, sizeof id));
+    if (is_crowded(r, t, prefix)) {
+        bury_rest(r, t, prefix, node, true);
+        return;
+    }
+    while (txn_goes_on(r, STEPS_DELETE) && session_first_under(r, t, prefix, id)) {
+        if (gc_inline_is_full(r)) {
+            bury_rest(r, t, prefix, node, false);
+            return;
         }
+        (void)gc_allows_inline(r, 1, COST_SESSION_US); /* it counts */
+        session_end(r, slice_of(id, sizeof id));
     }
 }
 

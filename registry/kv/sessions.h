@@ -71,8 +71,7 @@ void lock_delays_reap(struct reg *r);
 
 /* ---- cluster_session_move.c ---- */
 
-/* These functions move the sessions for which reg_session_is_movable() is
- * true, and do nothing before FEATURE_CLUSTER_SESSIONS. */
+/* These functions move the sessions for which reg_session_is_movable() is true. */
 
 /* Moves the next batch from a failed server to the live @servers. Returns true if more follow. */
 bool sessions_rehome(struct reg *r, struct slice from, struct reg_list servers);

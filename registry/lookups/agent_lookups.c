@@ -7,7 +7,6 @@
 
 #include "registry/catalog/write/addresses.h"
 #include "registry/core/reader_state.h"
-#include "registry/feature.h"
 #include "registry/lookups/demand_parts.h"
 
 enum { PROXY_BIT = 0x80 };
@@ -22,7 +21,6 @@ static unsigned agent_lookups_take_table(struct demand *d,
                                          struct demand_table *table,
                                          unsigned rows_max,
                                          int64_t now_s,
-                                         bool marks_proxies,
                                          struct buf *out)
 {
     unsigned rows = 0;
@@ -35,7 +33,7 @@ static unsigned agent_lookups_take_table(struct demand *d,
         buf_put_bytes(out, slice_str(d->names[pair->service].text));
         buf_put_bytes(out, slice_str(pair->name != 0 ? d->names[pair->name].text : ""));
         buf_add(out, pair->address, sizeof pair->address);
-        const bool is_proxy = marks_proxies && pair->origin == DEMAND_FROM_PROXY;
+        const bool is_proxy = pair->origin == DEMAND_FROM_PROXY;
         buf_put_u8(out, pair->way | (is_proxy ? PROXY_BIT : 0));
         /* After a long outage, older lookups would inflate the rate. */
         buf_put_u32(out, (uint32_t)MIN(pair->unreported, (uint64_t)pair->now + pair->before));
@@ -52,7 +50,6 @@ void agent_lookups_take(struct reg *store, bool is_periodic, int64_t now_s, stru
 {
     struct demand *d = store->demand;
     const bool has_dropped = atomic_exchange(&d->dropped_s, 0) != 0;
-    const bool marks_proxies = reg_feature_version(store) >= FEATURE_UNKNOWN_CALLERS;
     unsigned rows = 0;
     atomic_store(&d->has_new_pair, false);
     d->round += is_periodic && !d->is_round_unfinished;
@@ -60,7 +57,7 @@ void agent_lookups_take(struct reg *store, bool is_periodic, int64_t now_s, stru
     pthread_mutex_lock(&d->lock);
     for (struct list *link = d->tables.next; link != &d->tables; link = link->next) {
         rows += agent_lookups_take_table(d, container_of(link, struct demand_table, link),
-                                         AGENT_LOOKUPS_ROWS_MAX - rows, now_s, marks_proxies, out);
+                                         AGENT_LOOKUPS_ROWS_MAX - rows, now_s, out);
     }
     pthread_mutex_unlock(&d->lock);
     d->is_round_unfinished = rows == AGENT_LOOKUPS_ROWS_MAX;
@@ -126,9 +123,4 @@ void agent_lookups_count(struct reg_reader *rd,
     if (has_dropped || !rd_done(&in)) {
         atomic_store(&rd->reg->demand->dropped_s, now_s);
     }
-}
-
-void agent_lookups_add_old_agents(struct reg *store, int change)
-{
-    atomic_fetch_add(&store->demand->old_agents, change);
 }

@@ -4,8 +4,7 @@
  *     row    = bytes service, bytes token accessor, 16 bytes address, u8 protocol,
  *              u32 lookups since the last report, u32 seconds since the last lookup
  *
- * From FEATURE_UNKNOWN_CALLERS on, the highest bit of the protocol marks the address of a proxy
- * whose client is unknown.
+ * The highest bit of the protocol marks the address of a proxy whose client is unknown.
  *
  * The server counts and names these consumers like its own. */
 #ifndef REGISTRY_LOOKUPS_AGENT_LOOKUPS_H_
@@ -43,7 +42,5 @@ void agent_lookups_count(struct reg_reader *rd,
                          struct slice report,
                          struct slice node_address,
                          int64_t now_s);
-/* Adds @change to the number of connected agents that are too old to send reports. */
-void agent_lookups_add_old_agents(struct reg *store, int change);
 
 #endif

@@ -44,7 +44,6 @@ struct demand_name {
 
 struct demand {
     _Atomic int64_t dropped_s; /* the latest lookup that was lost because of a limit; 0: none */
-    atomic_int old_agents;     /* see agent_lookups_add_old_agents() */
     atomic_bool has_new_pair;  /* since the last report of this client agent */
     uint32_t round;            /* only the agent's connection thread uses this and the next */
     bool is_round_unfinished;

@@ -56,11 +56,7 @@ static struct demand_row view_unidentified_row(const struct demand *d, const str
 }
 
 /* Append the rows of @t. */
-static void view_take(struct demand *d,
-                      struct demand_table *t,
-                      int64_t now_s,
-                      bool with_unidentified,
-                      struct buf *rows)
+static void view_take(struct demand *d, struct demand_table *t, int64_t now_s, struct buf *rows)
 {
     struct buf pairs = BUF_INIT;
     pthread_mutex_lock(&t->lock);
@@ -73,8 +69,7 @@ static void view_take(struct demand *d,
             const struct demand_row row = view_row(d, &p[i], now_s);
             buf_add(rows, &row, sizeof row);
         }
-        if (with_unidentified && p[i].unidentified != 0 &&
-            now_s - p[i].last_s < DEMAND_UNIDENTIFIED_S) {
+        if (p[i].unidentified != 0 && now_s - p[i].last_s < DEMAND_UNIDENTIFIED_S) {
             const struct demand_row row = view_unidentified_row(d, &p[i]);
             buf_add(rows, &row, sizeof row);
         }
@@ -167,11 +162,11 @@ static bool view_index(struct demand_view *v)
 }
 
 /* Appends the rows of all threads. */
-static void view_take_all(struct demand *d, int64_t now_s, bool with_unidentified, struct buf *rows)
+static void view_take_all(struct demand *d, int64_t now_s, struct buf *rows)
 {
     pthread_mutex_lock(&d->lock);
     for (struct list *l = d->tables.next; l != &d->tables; l = l->next) {
-        view_take(d, container_of(l, struct demand_table, link), now_s, with_unidentified, rows);
+        view_take(d, container_of(l, struct demand_table, link), now_s, rows);
     }
     pthread_mutex_unlock(&d->lock);
 }
@@ -180,8 +175,7 @@ static void view_take_all(struct demand *d, int64_t now_s, bool with_unidentifie
 static uint8_t view_own_gaps(struct demand *d, int64_t now_s)
 {
     const bool has_dropped = now_s < atomic_load(&d->dropped_s) + 2 * DEMAND_WINDOW_S;
-    return (uint8_t)((has_dropped ? LOOKUP_GAP_TRUNCATED : 0) |
-                     (atomic_load(&d->old_agents) > 0 ? LOOKUP_GAP_OLD_AGENTS : 0));
+    return has_dropped ? LOOKUP_GAP_TRUNCATED : 0;
 }
 
 /* Moves the reports of @servers into @v, and appends their rows. */
@@ -214,7 +208,7 @@ static struct demand_view *view_make(struct demand *d, struct demand_server *ser
     v->made_ms = clock_mono_ms();
     v->updated_s = clock_wall_ns() / 1000000000;
     v->gaps = view_own_gaps(d, v->updated_s);
-    view_take_all(d, v->updated_s, true, &rows);
+    view_take_all(d, v->updated_s, &rows);
     view_take_reports(v, servers, n, &rows);
     v->rows = (struct demand_row *)(void *)rows.p; /* now the view's */
     v->n = view_join(v->rows, rows.len / sizeof *v->rows);
@@ -232,11 +226,8 @@ void demand_report(struct reg *r, struct buf *out)
 {
     struct buf list = BUF_INIT;
     const int64_t now_s = clock_wall_ns() / 1000000000;
-    uint8_t gaps = view_own_gaps(r->demand, now_s);
-    if (reg_feature_version(r) < FEATURE_AGENT_LOOKUPS) {
-        gaps &= LOOKUP_GAP_TRUNCATED; /* older servers reject other flags */
-    }
-    view_take_all(r->demand, now_s, reg_feature_version(r) >= FEATURE_UNKNOWN_CALLERS, &list);
+    const uint8_t gaps = view_own_gaps(r->demand, now_s);
+    view_take_all(r->demand, now_s, &list);
     struct demand_row *rows = (struct demand_row *)(void *)list.p;
     lookup_report_encode(rows, view_join(rows, list.len / sizeof *rows), gaps, out);
     out->failed = out->failed || !buf_ok(&list);

@@ -55,7 +55,7 @@ static unsigned collect_range_tombstone(struct reg *r)
     if (collector->collect_batch != NULL) {
         cost_us = collector->collect_batch(r, value);
     } else {
-        cost_us += gc_defers_derived_data(r) ? gc_overflow_pages(value) * COST_KEY_US : 0;
+        cost_us += gc_overflow_pages(value) * COST_KEY_US;
         collector->collect(r, &range, value);
     }
     buf_fini(&copy);
@@ -91,15 +91,6 @@ void gc_step(struct reg *r)
 {
     for (unsigned done_us = 0; done_us < gc_step_budget_us(r) && tx_lags(r->tx);) {
         done_us += collect_next(r);
-        done_us += gc_defers_derived_data(r) ? routes_settle_some(r) : 0;
-    }
-}
-
-void gc_entry_begin(struct reg *r)
-{
-    const bool can_defer = gc_budget_reset(r);
-    while (!can_defer && tx_lags(r->tx)) {
-        (void)collect_next(r); /* the cost has no limit here */
-        routes_unblock_sweep(r);
+        done_us += routes_settle_some(r);
     }
 }

@@ -5,8 +5,6 @@
 
 #include "registry/gc/range_tombstone.h"
 
-/* Starts an entry. It completes all pending work if the entry's feature version cannot defer it. */
-void gc_entry_begin(struct reg *r);
 /* Collects garbage for GC_STEP_US. Call it at the end of an entry. */
 void gc_step(struct reg *r);
 /* Removes the dead row @key, which @range covered. */

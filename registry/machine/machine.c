@@ -31,7 +31,7 @@ static void entry_begin(struct reg *r, const struct reg_batch *batch, uint64_t r
     clock_step(r, batch, raft_index);
     history_entry_begin(r, batch->elapsed * REG_STEP_NS);
     routes_begin_entry(r);
-    gc_entry_begin(r);
+    gc_budget_reset(r);
 }
 
 /* Applies one command with the next registry index. Returns 0, or E_CORRUPT if it does not decode.
@@ -76,7 +76,7 @@ static void entry_end(struct reg *r)
     kv_expire(r);
     acl_reap(r);
     restore_reap(r);
-    (void)feature_version_store(r);
+    feature_version_store(r);
     history_entry_end(r);
 }
 

@@ -89,18 +89,15 @@ void apply_migration(struct reg *r, const struct reg_migration_op *op, struct re
 /* ---- one writer for each record ---- */
 
 /* The reports of gateways and snapshot agents describe this cluster, so they stay here. */
-static bool migration_kv_is_consuls(const struct reg *r, const struct reg_kv_op *op)
+static bool migration_kv_is_consuls(const struct reg_kv_op *op)
 {
-    const bool is_local = r->feature_version >= FEATURE_SNAPSHOT_AGENTS
-                              ? kv_is_local_report(op->key)
-                              : slice_starts(op->key, SLICE_LIT(GATEWAY_PREFIX));
-    return op->verb < REG_KV_GET && !is_local;
+    return op->verb < REG_KV_GET && !kv_is_local_report(op->key);
 }
 
 static bool migration_txn_op_is_consuls(struct reg *r, const struct reg_txn_op *op)
 {
     if (op->kind == REG_TXN_KV) {
-        return migration_kv_is_consuls(r, &op->kv);
+        return migration_kv_is_consuls(&op->kv);
     }
     struct slice node = op->check.node;
     if (op->kind != REG_TXN_CHECK) {
@@ -127,9 +124,6 @@ bool consul_owns_registration(struct reg *r, const struct reg_decoded *d)
 static bool migration_is_replication(struct reg *r, const struct reg_acl_op *op)
 {
     struct reg_acl stored;
-    if (r->feature_version < FEATURE_FOLLOWING_REPLICA) {
-        return false;
-    }
     if (op->verb != REG_ACL_DELETE) {
         return op->verb == REG_ACL_REPLICATE;
     }
@@ -137,9 +131,8 @@ static bool migration_is_replication(struct reg *r, const struct reg_acl_op *op)
         return false;
     }
     if (op->object.kind == REG_ACL_TOKEN) {
-        return acl_get(r->tx, REG_ACL_TOKEN, op->object.id, &stored)
-                   ? !stored.local
-                   : op->object.local && r->feature_version >= FEATURE_LOCAL_ACL_DELETION;
+        return acl_get(r->tx, REG_ACL_TOKEN, op->object.id, &stored) ? !stored.local
+                                                                     : op->object.local;
     }
     return op->object.kind == REG_ACL_POLICY || op->object.kind == REG_ACL_ROLE;
 }
@@ -147,7 +140,7 @@ static bool migration_is_replication(struct reg *r, const struct reg_acl_op *op)
 bool consul_owns_key(struct reg *r, const struct reg_decoded *d)
 {
     (void)r;
-    return migration_kv_is_consuls(r, &d->kv);
+    return migration_kv_is_consuls(&d->kv);
 }
 
 bool consul_owns_txn(struct reg *r, const struct reg_decoded *d)
@@ -176,7 +169,7 @@ bool migration_rejects(struct reg *r, struct reg_result *out)
 {
     const struct command_type *type = command_type_of(r->command_type);
     if (type->consul_owns == NULL ||
-        !migration_rules_of(migration_effective_phase(r))->rejects_writes ||
+        !migration_rules_of(migration_stored_phase(r))->rejects_writes ||
         !type->consul_owns(r, r->decoded)) {
         return false;
     }

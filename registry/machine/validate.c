@@ -41,7 +41,7 @@ static void validate_check(const struct reg_check *check, struct command_faults 
     fault_if(&faults->excess, check->check_id.len == 0, "a check without an ID");
 }
 
-/* An older server forwards its clients' writes of reserved keys. */
+/* Only the leader writes reserved keys. */
 static void validate_kv_op(const struct reg_kv_op *op, struct command_faults *faults)
 {
     const bool writes = op->verb == REG_KV_SET || op->verb == REG_KV_CAS || op->verb == REG_KV_LOCK;

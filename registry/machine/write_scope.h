@@ -5,8 +5,7 @@
  * lists the names of the affected records that the sender may write, and the state machine rejects
  * the command if it would affect any other record.
  *
- * The scope follows the command's author (registry/author.h), and a bit of the type marks
- * it. Servers below FEATURE_WRITE_SCOPE cannot read it. */
+ * The scope follows the command's author (registry/author.h), and a bit of the type marks it. */
 #ifndef REGISTRY_WRITE_SCOPE_H_
 #define REGISTRY_WRITE_SCOPE_H_
 

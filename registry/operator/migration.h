@@ -94,7 +94,6 @@ struct reg_migration_report {
     uint32_t differences;    /* nodes and objects that it could not make equal */
     bool consul_index_ahead;
     struct slice error;
-    /* These two are empty before FEATURE_CONSUL_TOPOLOGY. */
     struct slice topology; /* see migration_topology_of() */
     struct slice omitted;  /* names the settings that the last hand-back has left out */
     /* Not stored: synced_ms by this server's wall clock. reg_migration_get_report() sets it. */
@@ -175,7 +174,7 @@ void migration_store_report(struct reg *r, const struct reg_migration_report *re
 /* Applies MIGRATION_SET. */
 void migration_set(struct reg *r, const struct reg_migration *next, struct reg_result *out);
 /* Returns the phase that applies to the current entry. */
-uint8_t migration_effective_phase(struct reg *r);
+uint8_t migration_stored_phase(struct reg *r);
 /* Returns true, and fails @out, if the phase does not allow a restore or a take-over to end. */
 bool migration_rejects_restore(struct reg *r, bool is_take_over, struct reg_result *out);
 /* Enters MIGRATION_TAKEN_OVER, within the command that ends the restore of a take-over. */

@@ -47,19 +47,16 @@ void migration_complete_take_over(struct reg *r)
     migration_advance(r, &current, next);
 }
 
-/* Older servers do not know the state, so it has no effect while one is a member. */
-uint8_t migration_effective_phase(struct reg *r)
+uint8_t migration_stored_phase(struct reg *r)
 {
     struct reg_migration state = {.phase = MIGRATION_OFF};
-    if (r->feature_version >= FEATURE_MIGRATION) {
-        migration_load(r->tx, &state);
-    }
+    migration_load(r->tx, &state);
     return state.phase;
 }
 
 bool migration_rejects_restore(struct reg *r, bool is_take_over, struct reg_result *out)
 {
-    const uint8_t phase = migration_effective_phase(r);
+    const uint8_t phase = migration_stored_phase(r);
     if (is_take_over && phase != MIGRATION_TAKE_OVER_COPY) {
         result_fail(out, E_CANCELED, "the take-over was canceled");
     } else if (!is_take_over && migration_rules_of(phase)->rejects_writes) {

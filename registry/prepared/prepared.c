@@ -225,8 +225,7 @@ void prepared_orphans_start(struct reg *r)
     }
     const unsigned max = gc_inline_count_max(r, COST_NAME_US);
     const uint64_t n = tx_count(r->tx, T_QUERIES);
-    if (r->feature_version < FEATURE_LAZY_DERIVED_DATA ||
-        gc_allows_inline(r, n < max ? (unsigned)n : max, COST_NAME_US)) {
+    if (gc_allows_inline(r, n < max ? (unsigned)n : max, COST_NAME_US)) {
         /* The state hash includes one notification for each deleted query. */
         for (unsigned i = orphans_delete_all(r, &query_scan); i > 0; i--) {
             index_bump(r, REG_W_QUERIES, none);

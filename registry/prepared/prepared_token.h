@@ -2,10 +2,9 @@
  *
  * A query stores the salted hash of its token's secret, because another token can reuse an
  * accessor. The sealed secret follows, because a global token gets another hash when the salt of
- * the primary datacenter changes. Queries from before FEATURE_QUERY_TOKEN_HASH, and those in a
- * failover request, have the accessor. As in Consul the token may be created later: an unknown
- * secret is stored sealed (struct acl_sealer). An older server finds no token for a form that it
- * does not know. */
+ * the primary datacenter changes. Queries that an earlier release stored, and those in a failover
+ * request, have the accessor. As in Consul the token may be created later: an unknown secret is
+ * stored sealed (struct acl_sealer). */
 #ifndef REGISTRY_PREPARED_TOKEN_H_
 #define REGISTRY_PREPARED_TOKEN_H_
 

@@ -6,7 +6,7 @@
 
 #define SETTINGS_KEY "member"
 
-/* Earlier releases omit and ignore the last fields. Missing fields are read as zero. */
+/* A record of an earlier release lacks the last fields. Missing fields are read as zero. */
 FIELDS(reg_member_settings,
        U64(reconnect_timeout_ms),
        U16(port),
@@ -55,18 +55,6 @@ bool reg_member_read(struct reg_reader *rd, const struct reg_node *node, struct 
     };
     struct rd settings = rd_of(reg_map_value(health.probe.header, SETTINGS_KEY));
     reg_member_settings_unpack(&settings, &out->settings);
-    return true;
-}
-
-bool reg_member_releases_are_known(const struct reg_cluster_view *view)
-{
-    for (unsigned i = 0; i < view->n; i++) {
-        const struct reg_server *server = &view->servers[i];
-        if (server->status == REG_SERVER_ALIVE && server->feature_version != 0 &&
-            server->feature_version < FEATURE_FILE_VERSIONS) {
-            return false;
-        }
-    }
     return true;
 }
 

@@ -47,9 +47,6 @@ bool reg_node_is_client_agent(struct reg_reader *rd, struct slice node);
 /* Returns false if @node is not a client agent. */
 bool reg_member_read(struct reg_reader *rd, const struct reg_node *node, struct reg_member *out);
 
-/* Returns false while a server of 0.1.0 runs, which does not record the releases of agents. */
-bool reg_member_releases_are_known(const struct reg_cluster_view *view);
-
 /* Returns the passing serfHealth check of a client agent. The check stores @settings in the headers
  * of its probe, which is never run or shown, so that a new leader knows them. It points into
  * @storage. */

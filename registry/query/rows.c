@@ -150,10 +150,8 @@ static bool any_under(struct reg *r, enum table t, struct slice name)
     unsigned left = DEAD_ROWS_MAX;
     key_set_prefix(&k, name);
     struct live l = live_begin(r->tx, t, key_slice(&k));
-    if (r->feature_version >= FEATURE_LAZY_DERIVED_DATA) {
-        l.on_skip = count_dead_row;
-        l.arg = &left;
-    }
+    l.on_skip = count_dead_row;
+    l.arg = &left;
     const bool any = live_seek(&l, l.within, &key, &v);
     live_end(&l);
     return any || left == 0;

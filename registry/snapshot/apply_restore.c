@@ -1,12 +1,5 @@
-/* Restoring a snapshot: everything there is gives way to the rows of an archive, but for what
- * somebody looks after (owner.h). Here is what both ways share (restore.h), and the older one:
- *
- *     BEGIN ─► the stage is emptied, the header kept ─► ROWS ... ─► END: checked, then swapped in
- *
- * The pieces wait in T_STAGE, which no reader looks at: "h" holds the id, the number of rows and
- * the header, 'r' and a big endian number each piece. END looks at all of them before it changes
- * anything, so a restore that is refused, or never ends, does nothing but take room until the next
- * BEGIN. Commands in between are applied as ever, and gone with the rest after END.
+/* Applies the commands of a restore. restore_aside.c collects the rows in shadow tables, and this
+ * file exchanges those with the live tables.
  *
  * Records keep their indexes; the registry index goes on above both, so that it never names two
  * different states. In an archive that somebody made, a record may lie under another key than its
@@ -14,8 +7,6 @@
  * ever. So keys and index rows are made anew from the records. */
 #include "base/log/log.h"
 #include "registry/acl/acl_rows.h"
-#include "registry/catalog/owner.h"
-#include "registry/catalog/write/addresses.h"
 #include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 #include "registry/gc/budget.h"
@@ -31,23 +22,11 @@
 #include "registry/snapshot/snapshot_past.h"
 #include "registry/snapshot/snapshot_private.h"
 
-static const struct slice head_key = {"h", 1};
-
-static struct slice piece_key(char p[9], uint64_t n)
-{
-    p[0] = 'r';
-    for (int i = 0; i < 8; i++) {
-        p[1 + i] = (char)(n >> (56 - 8 * i));
-    }
-    return slice_of(p, 9);
-}
-
 /* Removes the byte with the options from the header in @c, and returns it; 0 if there is none. */
-static uint8_t take_options(const struct reg *r, struct reg_restore *c)
+static uint8_t take_options(struct reg_restore *c)
 {
     struct state_header h;
-    if (r->feature_version < FEATURE_RESTORE_MERGE || c->bytes.len == 0 ||
-        state_header_decode(c->bytes, &h) == 0) {
+    if (c->bytes.len == 0 || state_header_decode(c->bytes, &h) == 0) {
         return 0;
     }
     c->bytes.len--;
@@ -58,100 +37,14 @@ static void begin(struct reg *r, const struct reg_restore *command, struct reg_r
 {
     struct state_header h;
     struct reg_restore plain = *command;
-    const struct reg_restore *c = &plain;
-    const uint8_t options = take_options(r, &plain);
-    if (state_header_decode(c->bytes, &h) != 0 || reg_snapshot_check_header(&h, NULL) != 0 ||
+    const uint8_t options = take_options(&plain);
+    if (state_header_decode(plain.bytes, &h) != 0 || reg_snapshot_check_header(&h, NULL) != 0 ||
         (options & ~REG_RESTORE_OPTIONS) != 0 ||
-        (r->feature_version < FEATURE_MIGRATION && (options & REG_RESTORE_TAKE_OVER) != 0) ||
-        (r->feature_version < FEATURE_RESTORE_RECOVERY && (options & REG_RESTORE_RECOVERY) != 0) ||
-        (r->feature_version < FEATURE_SECONDARY_RESTORE &&
-         (options & REG_RESTORE_SECONDARY) != 0) ||
-        (r->feature_version < FEATURE_REVOKED_TOKENS && (options & REG_RESTORE_REVOKED) != 0) ||
-        (r->feature_version < FEATURE_HISTORY && reg_snapshot_past(&h) != 0)) {
+        (r->feature_version < FEATURE_REVOKED_TOKENS && (options & REG_RESTORE_REVOKED) != 0)) {
         result_fail(out, E_UNSUPPORTED, "the snapshot has an unsupported format version");
         return;
     }
-    if (r->feature_version >= FEATURE_SHADOW_RESTORE) {
-        aside_begin(r, c, options, out);
-        return;
-    }
-    tx_clear(r->tx, T_STAGE);
-    buf_reset(&r->scratch);
-    buf_put_u64(&r->scratch, c->id);
-    buf_put_u64(&r->scratch, c->count);
-    buf_put_bytes(&r->scratch, c->bytes);
-    stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "header of a restore");
-    tx_put(r->tx, T_STAGE, head_key, buf_slice(&r->scratch));
-}
-
-/* The restore that is under way, if it is @id. */
-static bool under_way(struct reg *r, uint64_t id, uint64_t *rows, struct state_header *h)
-{
-    struct slice v;
-    if (!tx_get(r->tx, T_STAGE, head_key, &v)) {
-        return false;
-    }
-    struct rd rd = rd_of(v);
-    uint64_t staged = rd_u64(&rd);
-    *rows = rd_u64(&rd);
-    stored_must(state_header_decode(rd_bytes(&rd), h), "header of a restore");
-    return staged == id;
-}
-
-static void add(struct reg *r, const struct reg_restore *c, struct reg_result *out)
-{
-    struct state_header h;
-    uint64_t rows;
-    char p[9];
-    if (aside_add(r, c)) {
-        return;
-    }
-    if (!under_way(r, c->id, &rows, &h) || c->count + 1 != tx_count(r->tx, T_STAGE)) {
-        result_fail(out, E_CANCELED, "another restore has started");
-        return;
-    }
-    tx_put(r->tx, T_STAGE, piece_key(p, c->count), c->bytes);
-}
-
-/* Call @each for every staged row. Returns 0 or E_CORRUPT, or what @each returned. */
-static int each_staged(struct reg *r,
-                       const struct state_header *h,
-                       int (*each)(struct reg *r, enum table t, struct slice k, struct slice v),
-                       uint64_t *rows)
-{
-    char p[9];
-    struct slice key;
-    struct slice piece;
-    struct buf copy = BUF_INIT; /* what @each writes may move the piece */
-    int rc = 0;
-    *rows = 0;
-    void *c = tx_cursor(r->tx, T_STAGE);
-    for (bool more = tx_seek(c, piece_key(p, 0), &key, &piece); rc == 0 && more;
-         more = tx_next(c, &key, &piece)) {
-        buf_reset(&copy);
-        buf_add_slice(&copy, piece);
-        stored_must(buf_ok(&copy) ? 0 : E_NOMEM, "restore chunk");
-        struct rd rd = rd_of(buf_slice(&copy));
-        unsigned pos;
-        struct slice k;
-        struct slice v;
-        while (rc == 0 && (rc = state_row_next(&rd, &pos, &k, &v)) == 0) {
-            enum table t;
-            bool good = pos <= h->n_tables && table_of_name(h->tables[pos - 1], &t);
-            rc = good ? each(r, t, k, v) : E_CORRUPT;
-            ++*rows;
-        }
-        rc = rc == E_EOF ? 0 : rc;
-    }
-    tx_cursor_free(c);
-    buf_fini(&copy);
-    return rc;
-}
-
-static int check_row(struct reg *r, enum table t, struct slice k, struct slice v)
-{
-    (void)r;
-    return reg_snapshot_check_row(table_name(t), k, v);
+    aside_begin(r, &plain, options, out);
 }
 
 union record {
@@ -246,12 +139,6 @@ void restore_put_row(struct reg *r, enum table t, struct slice k, struct slice v
     }
 }
 
-static int put_row(struct reg *r, enum table t, struct slice k, struct slice v)
-{
-    restore_put_row(r, t, k, v);
-    return 0;
-}
-
 /* ---- the swap ---- */
 
 static void raise_index(struct reg *r, const struct state_header *h)
@@ -269,7 +156,7 @@ static void take_wide_indexes(struct reg *r, const struct state_header *h)
     gc_set_lag(r, false);
 }
 
-/* reg_restored_index(), and which restore it was; older versions wrote only the first. */
+/* reg_restored_index(), and which restore it was. */
 static void store_restored_index(struct reg *r, uint64_t id)
 {
     buf_reset(&r->scratch);
@@ -289,7 +176,8 @@ static void restart_history(struct reg *r, const struct state_header *h, bool pa
     }
 }
 
-void restore_drop_lag(struct reg *r)
+/* Discards the pending garbage collection of the previous state. */
+static void restore_drop_lag(struct reg *r)
 {
     tx_clear(r->tx, T_RANGE_TOMBSTONES);
     tx_clear(r->tx, T_DEFERRED_INDEXES);
@@ -309,20 +197,6 @@ static void publish_restore(struct reg *r, const struct reg_restore *c, struct r
              (unsigned long long)r->state.index);
 }
 
-void restore_finish(struct reg *r,
-                    const struct reg_restore *c,
-                    const struct state_header *h,
-                    struct slice gathered,
-                    struct reg_result *out)
-{
-    raise_index(r, h);
-    take_wide_indexes(r, h);
-    store_restored_index(r, c->id);
-    restart_history(r, h, history_size_max(r) != 0 && reg_snapshot_past(h) != 0);
-    owner_put_back(r, gathered);
-    publish_restore(r, c, out);
-}
-
 bool restore_replaces(enum table t, uint8_t options, bool past)
 {
     const bool has_keys = t == T_KV || t == T_TOMBS || t == T_TOMB_ORDER || t == T_HELD;
@@ -336,9 +210,9 @@ bool restore_replaces(enum table t, uint8_t options, bool past)
     return table_is_data(t) || t == T_ADDRESSES || t == T_MIRRORS || (past && table_is_past(t));
 }
 
-bool restore_keeps(const struct reg *r, enum table t)
+bool restore_keeps(enum table t)
 {
-    return t == T_EVENTS && r->feature_version >= FEATURE_LIVE_EVENTS;
+    return t == T_EVENTS;
 }
 
 bool reg_restore_is_kv_table(const char *table)
@@ -358,11 +232,11 @@ static void replace_tables(struct reg *r, const struct state_header *h, uint8_t 
 {
     const uint64_t command_index = r->state.index;
     raise_index(r, h);
-    if (r->snapshot->registered.len > 0) {
+    if (r->snapshot->plan.len > 0) {
         if (r->state.index != command_index) {
             history_command(r, slice_of(NULL, 0));
         }
-        restore_exchange(r, buf_slice(&r->snapshot->registered));
+        restore_exchange(r, buf_slice(&r->snapshot->plan));
         restore_record_table(r, T_RANGE_TOMBSTONES);
         restore_record_table(r, T_ROUTES);
         restore_record_table(r, T_ROUTE_ERRORS);
@@ -371,7 +245,7 @@ static void replace_tables(struct reg *r, const struct state_header *h, uint8_t 
     const bool past = history_size_max(r) != 0 && reg_snapshot_past(h) != 0 &&
                       restore_replaces(T_VERSIONS, options, true);
     for (int t = 0; t < TABLE_COUNT; t++) {
-        if (restore_replaces((enum table)t, options, past) && !restore_keeps(r, (enum table)t)) {
+        if (restore_replaces((enum table)t, options, past) && !restore_keeps((enum table)t)) {
             tx_aside_swap(r->tx, (enum table)t);
         }
     }
@@ -400,8 +274,7 @@ void restore_switch(struct reg *r,
         merge_locks(&m);
     } else {
         take_wide_indexes(r, h);
-        if (r->feature_version >= FEATURE_SECONDARY_RESTORE &&
-            (options & REG_RESTORE_SECONDARY) != 0) {
+        if ((options & REG_RESTORE_SECONDARY) != 0) {
             merge_replicated_acls(&m);
         }
         if (r->feature_version >= FEATURE_REVOKED_TOKENS) {
@@ -416,53 +289,15 @@ void restore_switch(struct reg *r,
     publish_restore(r, c, out);
 }
 
-static void end(struct reg *r, const struct reg_restore *c, struct reg_result *out)
-{
-    struct state_header h;
-    uint64_t expected;
-    uint64_t rows;
-    if (aside_end(r, c, out)) {
-        return;
-    }
-    if (!under_way(r, c->id, &expected, &h)) {
-        result_fail(out, E_CANCELED, "another restore has started");
-        return;
-    }
-    if (each_staged(r, &h, check_row, &rows) != 0 || rows != expected || rows != c->count ||
-        h.index > INT64_MAX) {
-        tx_clear(r->tx, T_STAGE);
-        result_fail(out, E_CORRUPT, "the snapshot contains corrupt rows");
-        return;
-    }
-    struct buf registered = BUF_INIT;
-    owner_gather(r, false, &registered);
-    for (int t = 0; t < TABLE_COUNT; t++) {
-        if (table_is_data((enum table)t)) {
-            tx_clear(r->tx, (enum table)t);
-        }
-    }
-    tx_clear(r->tx, T_MIRRORS);
-    restore_drop_lag(r);
-    (void)each_staged(r, &h, put_row, &rows); /* every row was looked at above */
-    tx_clear(r->tx, T_STAGE);
-    addresses_rebuild(r->tx);
-    restore_finish(r, c, &h, buf_slice(&registered), out);
-    buf_fini(&registered);
-}
-
 void apply_restore(struct reg *r, const struct reg_restore *c, struct reg_result *out)
 {
-    switch (r->command_type) {
-        case REG_CMD_RESTORE_BEGIN:
-            begin(r, c, out);
-            return;
-        case REG_CMD_RESTORE_ROWS:
-            add(r, c, out);
-            return;
-        case REG_CMD_RESTORE_END:
-            end(r, c, out);
-            return;
-        default:
-            result_fail(out, E_PROTO, "unknown restore command");
+    if (r->command_type == REG_CMD_RESTORE_BEGIN) {
+        begin(r, c, out);
+        return;
+    }
+    const bool is_current =
+        r->command_type == REG_CMD_RESTORE_ROWS ? aside_add(r, c) : aside_end(r, c, out);
+    if (!is_current) {
+        result_fail(out, E_CANCELED, "another restore has started");
     }
 }

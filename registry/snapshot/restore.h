@@ -1,12 +1,8 @@
-/* Restoring an archive, in two ways. Header for registry/ only.
+/* Restoring an archive. Header for registry/ only.
  *
- * From feature version 3 on (restore_aside.c) the rows go into tables aside as they come, and the
- * end lets these take the place of what there is. So it takes as long with 10 GB of keys as with
- * one. Before that (apply_restore.c), while an older server is in the cluster, the pieces wait in
- * T_STAGE, and the end puts every row in its place. Both come to the same state.
- *
- * From FEATURE_RESTORE_MERGE on, the end merges the live state into the restored one
- * (restore_merge.h). Below that it registers the entries of servers again (owner_restore.c). */
+ * The rows go into shadow tables as they arrive (restore_aside.c). The last command exchanges those
+ * with the live tables, so it takes as long with 10 GB of keys as with one key. It then merges the
+ * live state into the restored one (restore_merge.h). */
 #ifndef REGISTRY_RESTORE_H_
 #define REGISTRY_RESTORE_H_
 
@@ -19,18 +15,9 @@ void apply_restore(struct reg *r, const struct reg_restore *c, struct reg_result
 /* Put the row (@k, @v) of @t, which are not in the map, in its place in the tables that @r->tx
  * shows, with the rows that lead to it. */
 void restore_put_row(struct reg *r, enum table t, struct slice k, struct slice v);
-/* What was left for later of the state before (registry/gc/) is gone with it. */
-void restore_drop_lag(struct reg *r);
-/* The tables hold the rows of an archive with the header @h: all that is left to do. @gathered: by
- * owner_gather(), before. */
-void restore_finish(struct reg *r,
-                    const struct reg_restore *c,
-                    const struct state_header *h,
-                    struct slice gathered,
-                    struct reg_result *out);
 
-/* The counterpart of restore_finish() from FEATURE_RESTORE_MERGE on. It first replaces the tables
- * with the shadow tables, as planned by restore_before_entry(). */
+/* Completes a restore. It replaces the tables with the shadow tables, as planned by
+ * restore_before_entry(), and merges the live state. */
 void restore_switch(struct reg *r,
                     const struct reg_restore *c,
                     const struct state_header *h,
@@ -41,7 +28,7 @@ void restore_switch(struct reg *r,
 bool restore_replaces(enum table t, uint8_t options, bool past);
 /* Returns true if @t stays although restore_replaces() names it. Restored user events would run
  * their handlers again. */
-bool restore_keeps(const struct reg *r, enum table t);
+bool restore_keeps(enum table t);
 
 /* restore_history.c: lists in the empty @plan the rows that differ between the tables and the
  * shadow tables. @plan stays empty if the comparison or the exchange would take too long. */

@@ -1,5 +1,5 @@
 /* How: each piece is applied at once, to tables aside (tables.h). In T_STAGE stands what is left to
- * know, under keys that older servers do not look for:
+ * know:
  *
  *     "s" -> u64 id, u64 rows in all, header, u64 number of the tables
  *     "t" -> u64 pieces, u64 rows so far, u8 damaged, i64 clock_ns of the last piece, sums (sums.h)
@@ -17,7 +17,6 @@
 #include "base/log/log.h"
 #include "registry/batch.h"
 #include "registry/catalog/maintenance.h"
-#include "registry/catalog/owner.h"
 #include "registry/catalog/restore_pending.h"
 #include "registry/catalog/write/rows.h"
 #include "registry/gc/orphans.h"
@@ -115,7 +114,7 @@ static bool aside_get(struct tx *tx, struct aside *a)
 /* The one that @c belongs to. */
 static bool aside_find(struct reg *r, const struct reg_restore *c, struct aside *a)
 {
-    return r->feature_version >= FEATURE_SHADOW_RESTORE && aside_get(r->tx, a) && a->id == c->id;
+    return aside_get(r->tx, a) && a->id == c->id;
 }
 
 static void aside_forget(struct reg *r)
@@ -168,11 +167,10 @@ static bool aside_put_pending(struct reg *r,
     struct reg_service s;
     struct buf pending = BUF_INIT;
     char since[REG_SINCE_SIZE];
-    const bool recovery =
-        r->feature_version >= FEATURE_RESTORE_RECOVERY && options == REG_RESTORE_RECOVERY;
-    if (r->feature_version < FEATURE_RESTORE_MERGE || (options != 0 && !recovery) ||
-        reg_snapshot_past(h) != 0 || reg_check_decode(record, &c) != 0 || c.service_id.len == 0 ||
-        reg_is_maintenance(&c) || (recovery && c.origin == REG_ORIGIN_CATALOG)) {
+    const bool recovery = options == REG_RESTORE_RECOVERY;
+    if ((options != 0 && !recovery) || reg_snapshot_past(h) != 0 ||
+        reg_check_decode(record, &c) != 0 || c.service_id.len == 0 || reg_is_maintenance(&c) ||
+        (recovery && c.origin == REG_ORIGIN_CATALOG)) {
         return false;
     }
     tx_aside(r->tx, false);
@@ -210,9 +208,6 @@ static bool aside_put_row(struct reg *r,
     if (!table_is_past(t)) {
         restore_put_row(r, t, k, v);
         return true;
-    }
-    if (r->feature_version < FEATURE_HISTORY) {
-        return false; /* an older server has come, which does not know that table */
     }
     restore_put_past(r, past, h, t, k, v);
     return true;
@@ -272,7 +267,7 @@ bool aside_add(struct reg *r, const struct reg_restore *c)
 static bool has_ended(struct reg *r, uint64_t id, struct reg_result *out)
 {
     struct slice v;
-    if (r->feature_version < FEATURE_SHADOW_RESTORE || !tx_get(r->tx, T_META, restored_key, &v)) {
+    if (!tx_get(r->tx, T_META, restored_key, &v)) {
         return false;
     }
     struct rd rd = rd_of(v);
@@ -297,11 +292,6 @@ bool aside_end(struct reg *r, const struct reg_restore *c, struct reg_result *ou
                     "the last command of a restore must be in a log entry of its own");
         return true;
     }
-    if (a.options != 0 && r->feature_version < FEATURE_RESTORE_MERGE) {
-        aside_forget(r);
-        result_fail(out, E_UNSUPPORTED, "a server running an older version has joined the cluster");
-        return true;
-    }
     if (migration_rejects_restore(r, (a.options & REG_RESTORE_TAKE_OVER) != 0, out)) {
         aside_forget(r);
         return true;
@@ -322,18 +312,7 @@ bool aside_end(struct reg *r, const struct reg_restore *c, struct reg_result *ou
         result_fail(out, E_CORRUPT, "the snapshot contains corrupt rows");
         return true;
     }
-    if (r->feature_version >= FEATURE_RESTORE_MERGE) {
-        restore_switch(r, c, &h, a.options, out);
-        return true;
-    }
-    const bool past = history_size_max(r) != 0 && reg_snapshot_past(&h) != 0;
-    for (int t = 0; t < TABLE_COUNT; t++) {
-        if (restore_replaces((enum table)t, 0, past)) {
-            tx_aside_swap(r->tx, (enum table)t);
-        }
-    }
-    restore_drop_lag(r);
-    restore_finish(r, c, &h, buf_slice(&r->snapshot->registered), out);
+    restore_switch(r, c, &h, a.options, out);
     return true;
 }
 
@@ -342,8 +321,7 @@ bool aside_end(struct reg *r, const struct reg_restore *c, struct reg_result *ou
 static bool is_alone(struct reg_batch batch, uint8_t *type)
 {
     struct reg_command command = {.type = 0};
-    const bool single = batch.feature_version >= FEATURE_SHADOW_RESTORE && batch.count == 1 &&
-                        reg_batch_next(&batch, &command) == 0;
+    const bool single = batch.count == 1 && reg_batch_next(&batch, &command) == 0;
     *type = command.type;
     return single && (*type == REG_CMD_RESTORE_BEGIN || *type == REG_CMD_RESTORE_END);
 }
@@ -353,7 +331,7 @@ void restore_before_entry(struct reg *r, struct slice entry)
     struct reg_batch batch;
     struct aside a;
     uint8_t type = 0;
-    buf_fini(&r->snapshot->registered);
+    buf_fini(&r->snapshot->plan);
     r->snapshot->alone = reg_batch_open(entry, &batch) == 0 && is_alone(batch, &type);
     if (!r->snapshot->alone) {
         return;
@@ -364,7 +342,6 @@ void restore_before_entry(struct reg *r, struct slice entry)
         return;
     }
     store_begin(r);
-    r->feature_version = batch.feature_version;
     const bool aside = aside_get(r->tx, &a);
     bool brings_history = false;
     if (aside) {
@@ -374,10 +351,8 @@ void restore_before_entry(struct reg *r, struct slice entry)
         brings_history =
             reg_snapshot_past(&h) != 0 && restore_replaces(T_VERSIONS, a.options, true);
     }
-    if (r->feature_version < FEATURE_RESTORE_MERGE) {
-        owner_gather(r, aside, &r->snapshot->registered);
-    } else if (aside && history_size_max(r) != 0 && !brings_history) {
-        restore_plan_exchange(r, a.options, &r->snapshot->registered);
+    if (aside && history_size_max(r) != 0 && !brings_history) {
+        restore_plan_exchange(r, a.options, &r->snapshot->plan);
     }
     if (history_size_max(r) != 0) { /* then the entry itself need not look at the journal */
         tx_history_begin(r->tx, r->state.index, 0, slice_of(NULL, 0));
@@ -396,7 +371,7 @@ void restore_reap(struct reg *r)
         return;
     }
     get_progress(r, &p);
-    if (r->feature_version < FEATURE_SHADOW_RESTORE || r->clock_ns - p.clock_ns > IDLE_NS) {
+    if (r->clock_ns - p.clock_ns > IDLE_NS) {
         aside_forget(r);
         log_warn("registry", "Discarded an incomplete restore: rows=%llu total_rows=%llu",
                  (unsigned long long)p.rows, (unsigned long long)a.rows);

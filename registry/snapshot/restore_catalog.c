@@ -33,15 +33,13 @@ static bool trusts_health(const struct merge *m)
 
 static bool is_recovery(const struct merge *m)
 {
-    return m->r->feature_version >= FEATURE_RESTORE_RECOVERY &&
-           (m->options & REG_RESTORE_RECOVERY) != 0;
+    return (m->options & REG_RESTORE_RECOVERY) != 0;
 }
 
 /* A placeholder stays pending after a failed probe, which only changes its output. */
-static bool awaits_result(const struct reg *r, const struct reg_check *c)
+static bool awaits_result(const struct reg_check *c)
 {
-    return reg_check_is_pending(c) ||
-           (r->feature_version >= FEATURE_RESTORE_RECOVERY && reg_check_is_placeholder(c));
+    return reg_check_is_pending(c) || reg_check_is_placeholder(c);
 }
 
 /* ---- indexes of blocking queries ---- */
@@ -93,7 +91,7 @@ static struct check_counts count_checks(struct reg *r, struct slice node, struct
     for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
         if (rows_find_check(r, node, rd_bytes(&it), &c) && !reg_is_maintenance(&c)) {
             counts.total++;
-            counts.pending += awaits_result(r, &c);
+            counts.pending += awaits_result(&c);
         }
     }
     buf_fini(&ids);
@@ -145,7 +143,7 @@ static void forget_pending_instances(const struct merge *m)
          more = live_next(&walk, &key, &value)) {
         stored_must(tx_get(r->tx, T_CHECKS, value, &value) ? 0 : E_CORRUPT, "index of checks");
         stored_must(reg_check_decode(value, &c), "check");
-        if (c.service_id.len > 0 && awaits_result(r, &c)) {
+        if (c.service_id.len > 0 && awaits_result(&c)) {
             buf_put_bytes(&instances, c.node);
             buf_put_bytes(&instances, c.service_id);
         }
@@ -256,8 +254,7 @@ static bool may_return(const struct merge *m, const struct reg_service *s)
         /* A live server defines these itself. */
         return !is_live(m, s->node, none) || inherits(m, s->node, s->origin);
     }
-    bool replaced = m->r->feature_version >= FEATURE_RESTORE_HANDOVER &&
-                    s->origin == REG_ORIGIN_CLUSTER &&
+    bool replaced = s->origin == REG_ORIGIN_CLUSTER &&
                     (has_successor_on_agent(m, s, true) || has_successor_on_agent(m, s, false));
     merge_use_previous(m, true);
     for (struct rd it = rd_of(buf_slice(&m->servers));
@@ -356,8 +353,8 @@ static void keep_check(const struct merge *m, const struct reg_check *live)
     struct buf record = BUF_INIT;
     struct reg_check saved;
     const bool had = rows_keep_check(r, live->node, live->check_id, &record, &saved);
-    if (had && r->feature_version >= FEATURE_RESTORE_RECOVERY && reg_check_is_pending(live) &&
-        live->service_id.len == 0 && saved.service_id.len == 0 && !needs_result(m, &saved)) {
+    if (had && reg_check_is_pending(live) && live->service_id.len == 0 &&
+        saved.service_id.len == 0 && !needs_result(m, &saved)) {
         /* An earlier restore made this node check pending. It now gets its saved status. */
         announce_status(r, live->status);
         restored_check_announce(r, &saved);

@@ -78,7 +78,7 @@ void restore_plan_exchange(struct reg *r, uint8_t options, struct buf *plan)
                                              tx_count(r->tx, T_ROUTE_ERRORS)};
     buf_put_u8(plan, 1);
     for (int t = 0; t < TABLE_COUNT; t++) {
-        if (restore_replaces((enum table)t, options, false) && !restore_keeps(r, (enum table)t)) {
+        if (restore_replaces((enum table)t, options, false) && !restore_keeps((enum table)t)) {
             plan_table(r->tx, (enum table)t, &cost, plan);
         }
     }

@@ -1,5 +1,4 @@
-/* Merging the live state into a restored one, from FEATURE_RESTORE_MERGE on. Header for registry/
- * only.
+/* Merging the live state into a restored one. Header for registry/ only.
  *
  * The merge runs in the command that ends a restore, after the tables have changed places. The main
  * tables then hold the archive, and the shadow tables (tx_aside()) hold the previous state. Both

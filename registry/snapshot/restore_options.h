@@ -1,7 +1,6 @@
 /* What the proposer of a restore can request: options, and a view of the state that it replaces.
  *
- * Options are one byte after the header in REG_CMD_RESTORE_BEGIN. The byte is omitted if it is 0.
- * Below FEATURE_RESTORE_MERGE every server refuses a restore that has it. */
+ * Options are one byte after the header in REG_CMD_RESTORE_BEGIN. A byte of 0 is omitted. */
 #ifndef REGISTRY_RESTORE_OPTIONS_H_
 #define REGISTRY_RESTORE_OPTIONS_H_
 

@@ -149,8 +149,7 @@ int reg_snapshot_open(struct reg *r, struct reg_snapshot **out, struct errmsg *e
         stored_must(state_decode(v, &s->state), "state row");
         tx_set_lag(s->tx, state_lags(&s->state));
     }
-    if (reg_feature_version(r) >= FEATURE_RESTORE_INDEX &&
-        tx_get(s->tx, T_META, restored_key, &v)) {
+    if (tx_get(s->tx, T_META, restored_key, &v)) {
         struct rd restored = rd_of(v);
         s->restore_index = rd_u64(&restored);
     }

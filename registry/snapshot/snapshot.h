@@ -48,8 +48,7 @@ int reg_snapshot_write(struct reg *r,
 /* Does this version know all tables of @h? 0; E_UNSUPPORTED: @e names the first that it does not.
  */
 int reg_snapshot_check_header(const struct state_header *h, struct errmsg *e);
-/* The first table of @h that holds the past, from 1; the rest do, too. 0: there is none. Only
- * servers from FEATURE_HISTORY on can restore them. */
+/* The first table of @h that holds the past, from 1; the rest do, too. 0: there is none. */
 unsigned reg_snapshot_past(const struct state_header *h);
 /* What a row of its table "past" tells: how the row @value of @table was, up to the change @until.
  */

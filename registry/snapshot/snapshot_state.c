@@ -15,7 +15,7 @@ void snapshot_state_free(struct snapshot_state *s)
     if (s == NULL) {
         return;
     }
-    buf_fini(&s->registered);
+    buf_fini(&s->plan);
     free(s);
 }
 

@@ -197,8 +197,7 @@ bool tables_equal(const struct tables *a, const struct tables *b);
 
 /* Each table may have others aside, which no reader sees, to be filled over many transactions and
  * then to take its place at once (restore_aside.c). They belong to a number, one of which is in use
- * at a time. The writer alone has these. What is on disk is what older versions read, but for what
- * is aside, which they pass over. */
+ * at a time. The writer alone has these. */
 void tx_aside_open(struct tx *tx, enum table t, uint64_t number); /* made, unless it is there */
 /* Until this is taken back, or @tx ends, what is done to a table is done to the one aside, if that
  * is open. */

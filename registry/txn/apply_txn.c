@@ -214,11 +214,9 @@ static bool on_row(struct txn *t)
 
 /* A transaction can fail, and so be tried again for free: that is why its work is bounded. One that
  * only deletes one entry does not fail (catalog/deregister). */
-static bool is_bounded(const struct reg *r, const struct reg_txn *c)
+static bool is_bounded(const struct reg_txn *c)
 {
-    bool deletes = c->n == 1 && c->ops[0].kind != REG_TXN_KV && c->ops[0].verb == REG_TXN_DELETE;
-    return r->feature_version >= FEATURE_TXN_WORK_LIMIT &&
-           !(deletes && r->feature_version >= FEATURE_UNLIMITED_DELETE);
+    return c->n != 1 || c->ops[0].kind == REG_TXN_KV || c->ops[0].verb != REG_TXN_DELETE;
 }
 
 /* Refreshes the checks of the written instances. This follows all operations, because it changes
@@ -254,7 +252,7 @@ void apply_txn(struct reg *r, const struct reg_txn *c, struct reg_result *out)
     check_delays(&t, c);
     tx_nest_begin(r->tx);
     if (t.errors.len == 0) {
-        r->in_txn = is_bounded(r, c);
+        r->in_txn = is_bounded(c);
         r->txn_steps = 0;
         txn_run(&t, c);
         txn_refresh_checks(&t, c);

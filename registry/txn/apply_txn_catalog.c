@@ -144,8 +144,7 @@ static void set(struct reg *r, const struct reg_txn_op *op, struct reg_result *o
         case REG_TXN_KV:
             return;
     }
-    c.flags |=
-        op->free_ids && r->feature_version >= FEATURE_TXN_FREE_IDS ? (uint32_t)REG_REG_FREE_IDS : 0;
+    c.flags |= op->free_ids ? (uint32_t)REG_REG_FREE_IDS : 0;
     catalog_write_records(r, &c, out);
     unwrap(out);
 }
@@ -160,8 +159,7 @@ static void txn_note_undo(struct reg *r, const struct reg_txn_op *op)
     } else if (op->kind == REG_TXN_CHECK && reg_origin_is_agent(op->check.origin)) {
         entry = (struct reg_deregister){.node = op->check.node, .check_id = op->check.check_id};
         agent_marks_add(r, &entry, REG_MARK_RESTORED);
-    } else if (op->kind == REG_TXN_CHECK && op->check.origin == REG_ORIGIN_SYSTEM &&
-               r->feature_version >= FEATURE_AGENT_REMOVALS) {
+    } else if (op->kind == REG_TXN_CHECK && op->check.origin == REG_ORIGIN_SYSTEM) {
         index_touch(r, REG_W_NODE, SLICE_LIT("")); /* the leader reads the client agents again */
     }
 }
@@ -186,8 +184,7 @@ static void drop(struct reg *r, const struct reg_txn_op *op)
     }
     /* Without an id it would mean the node. */
     if (op->kind == REG_TXN_NODE || c.service_id.len > 0 || c.check_id.len > 0) {
-        owner_delete(r, &c, op->free_ids && r->feature_version >= FEATURE_PARTIAL_DELETE,
-                     txn_deletion_is_final(op), &unused);
+        owner_delete(r, &c, op->free_ids, txn_deletion_is_final(op), &unused);
     }
 }
 

@@ -31,7 +31,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct reg_batch batch;
     struct slice command;
     struct errmsg e;
-    struct test_store s = {.old_rules = false};
+    struct test_store s = {.history_bytes = 0};
     struct buf one = BUF_INIT;
     if (room == NULL) {
         quiet();
@@ -42,9 +42,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return -1;
     }
     test_store_open(&s);
-    s.old_rules = batch.feature_version == 0;
-    if (batch.feature_version >=
-        3) { /* what is left for later (registry/gc/budget.h) is all that can be */
+    if (batch.feature_version >= 3) { /* the byte selects a store that defers all possible work */
         s.reg->gc->inline_max_us = s.reg->gc->inline_rows_min = 0;
         s.reg->gc->step_us = 1;
     }

@@ -119,7 +119,7 @@ static void act(struct test_store *store, enum action action, struct slice paylo
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct test_store store = {.old_rules = false};
+    struct test_store store = {.history_bytes = 0};
     quiet();
     start_cache(&store);
     for (struct rd in = rd_of(slice_of((const char *)data, size));

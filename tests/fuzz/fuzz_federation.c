@@ -150,7 +150,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     } else if (kind == DNS_QUERY) {
         read_dns_query(open_catalog(), bytes);
     } else {
-        struct test_store store = {.old_rules = false};
+        struct test_store store = {.history_bytes = 0};
         test_store_open(&store);
         read_acl_response(&store, bytes);
         test_store_close(&store);

@@ -129,9 +129,6 @@ struct reg_result test_store_apply_after(struct test_store *s,
     reg_batch_end(&entry, 1);
     need(buf_ok(&entry) && buf_ok(cmd), "no memory");
     reg_batch_set_elapsed(entry.p, (uint16_t)(steps > UINT16_MAX ? UINT16_MAX : steps));
-    if (s->old_rules) {
-        reg_batch_set_feature_version(entry.p, 0);
-    }
     reg_apply(s->reg, ++s->raft_index, 1, buf_slice(&entry), &result, 1, &n);
     reg_commit(s->reg);
     need(n == 1, "one command gives one result");

@@ -9,7 +9,6 @@ struct test_store {
     struct reg_reader *rd;
     char dir[64];
     uint64_t raft_index;
-    bool old_rules;         /* entries are as the leader writes them while some server is older */
     uint64_t history_bytes; /* as in reg_options */
     int64_t told_ns;        /* the time of day up to which entries have said that time has passed */
 };

@@ -104,8 +104,8 @@ bool reg_received_any(struct reg_reader *rd)
 bool receiver_applies_to(const struct reg *r, const struct reg_register *c)
 {
     const uint32_t flags = REG_REG_SERVICE | REG_REG_MOVE;
-    return r->feature_version >= FEATURE_STABLE_OWNER && r->command_type == REG_CMD_REGISTER &&
-           (c->flags & flags) == flags && c->service.origin == REG_ORIGIN_CLUSTER;
+    return r->command_type == REG_CMD_REGISTER && (c->flags & flags) == flags &&
+           c->service.origin == REG_ORIGIN_CLUSTER;
 }
 
 /* Copies the name of the receiver of @instance to @out. Returns false if it has none. */

@@ -1,9 +1,9 @@
 /* Registrations of a cluster-owned instance through a server that does not own it.
  *
  * A move discards the running probes, their confirmations and the counts of the thresholds, and it
- * restarts every TTL. From FEATURE_STABLE_OWNER on, an instance with such state therefore stays on
- * its live owning server. The server that has received its latest registration is its *receiver*.
- * Only the receiver shows the instance in its /v1/agent lists, as if it had moved there.
+ * restarts every TTL. An instance with such state therefore stays on its live owning server. The
+ * server that has received its latest registration is its *receiver*. Only the receiver shows the
+ * instance in its /v1/agent lists, as if it had moved there.
  *
  * Snapshots omit the receivers, and no command's result depends on them. */
 #ifndef REGISTRY_CATALOG_CONTINUITY_RECEIVER_H_

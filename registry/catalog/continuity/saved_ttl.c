@@ -71,9 +71,6 @@ uint64_t reg_saved_ttl_ms(struct reg_reader *rd, struct slice check_id, uint64_t
 void apply_save_ttls(struct reg *r, const struct reg_save_ttls *c, struct reg_result *out)
 {
     (void)out; /* the command cannot fail */
-    if (r->feature_version < FEATURE_SAVED_TTLS) {
-        return;
-    }
     for (struct rd in = rd_of(c->entries); rd_left(&in) > 0;) {
         const struct saved_ttl entry = saved_ttl_read(&in);
         struct reg_check check;

@@ -2,8 +2,7 @@
  *
  * The owning server saves it with REG_CMD_SAVE_TTLS, so that the next restart or move does not
  * grant a whole TTL again (healthcheck/ttl_saver.h). A result or a registration of the check
- * deletes the saved time. Snapshots omit it, and no command's result depends on it. Needs
- * FEATURE_SAVED_TTLS. */
+ * deletes the saved time. Snapshots omit it, and no command's result depends on it. */
 #ifndef REGISTRY_CATALOG_CONTINUITY_SAVED_TTL_H_
 #define REGISTRY_CATALOG_CONTINUITY_SAVED_TTL_H_
 

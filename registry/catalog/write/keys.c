@@ -14,14 +14,6 @@ static void keys_add(struct watch_keys *keys,
     keys->key[keys->n++] = (struct watch_key){.kind = kind, .effect = effect, .name = name};
 }
 
-/* Adds the keys from the position @first on to @group. */
-static void keys_group(struct watch_keys *keys, unsigned first, enum watch_group group)
-{
-    for (unsigned i = first; i < keys->n; i++) {
-        keys->key[i].groups |= group;
-    }
-}
-
 /* ---- checks ---- */
 
 /* Adds the lists that contain @check. A list that the check leaves can become empty. */
@@ -59,7 +51,6 @@ static void keys_add_check_services(struct watch_keys *keys,
     } else {
         keys_add(keys, REG_W_SERVICE, check->service_name, WATCH_RAISE_IF_EXISTS);
         keys_add(keys, REG_W_SERVICE, instance, WATCH_RAISE);
-        keys_group(keys, keys->n - 1, WATCH_RENAMED_INSTANCE);
     }
 }
 
@@ -75,12 +66,8 @@ static void keys_add_previous_check(struct watch_keys *keys, const struct check_
     if (same_instance && slice_ieq(before->service_name, after->service_name)) {
         return;
     }
-    const unsigned first = keys->n;
     keys_add_check_lists(keys, change, before);
     keys_add_check_services(keys, change, before);
-    if (same_instance) {
-        keys_group(keys, first, WATCH_PREVIOUS_NAME);
-    }
 }
 
 /* Returns true if the checks differ at most in their status and output. */
@@ -144,9 +131,6 @@ static void keys_add_service(struct watch_keys *keys,
 {
     const bool is_gone = instance == change->before && change->is_only_instance;
     keys_add(keys, REG_W_INSTANCES, whole_table, WATCH_RAISE);
-    if (change->cause == CHANGE_MOVE) {
-        keys_group(keys, keys->n - 1, WATCH_MOVED_INSTANCE);
-    }
     keys_add(keys, REG_W_SERVICE, instance->name, is_gone ? WATCH_DROP : WATCH_RAISE);
     if (keys_service_list_changes(change)) {
         keys_add(keys, REG_W_SERVICES, whole_table, WATCH_RAISE);

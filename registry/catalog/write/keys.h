@@ -1,9 +1,8 @@
 /* The watch keys that a change of a node, an instance or a check affects. Only registry/ may use
  * this header.
  *
- * The functions are pure. They derive the keys of the current feature version from the old and the
- * new row, and legacy.h adapts them to earlier versions. The state hash covers the keys and their
- * order, including repeated keys. */
+ * The functions are pure. They derive the keys from the old and the new row. The state hash covers
+ * the keys and their order, including repeated keys. */
 #ifndef REGISTRY_CATALOG_WRITE_KEYS_H_
 #define REGISTRY_CATALOG_WRITE_KEYS_H_
 
@@ -70,18 +69,10 @@ enum watch_effect {
     WATCH_NOTIFY            /* change no index, and omit the key from the state hash */
 };
 
-/* The groups of keys that earlier feature versions treat differently (legacy.c). */
-enum watch_group {
-    WATCH_PREVIOUS_NAME = 1,    /* the keys of a check's previous service name */
-    WATCH_RENAMED_INSTANCE = 2, /* the service of an instance whose check has an outdated name */
-    WATCH_MOVED_INSTANCE = 4    /* the list of all instances, for an instance that moves */
-};
-
 struct watch_key {
     enum reg_watch_kind kind;
     enum watch_effect effect;
     struct slice name; /* borrowed from the change */
-    unsigned groups;   /* a set of enum watch_group */
 };
 
 /* The number of keys depends only on the kind of change, never on the size of a row. */

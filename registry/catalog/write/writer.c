@@ -5,14 +5,11 @@
 #include <assert.h>
 
 #include "registry/catalog/write/announce.h"
-#include "registry/catalog/write/legacy.h"
 #include "registry/catalog/write/rows.h"
-#include "registry/kv/sessions.h"
 
 /* Announces all keys but the early ones. */
-static void writer_announce(struct reg *r, struct watch_keys *keys)
+static void writer_announce(struct reg *r, const struct watch_keys *keys)
 {
-    legacy_adapt_keys(r, keys);
     announce_keys(r, keys->key + keys->n_early, keys->n - keys->n_early);
 }
 
@@ -100,7 +97,7 @@ static void writer_stamp_check(const struct reg *r,
                                struct reg_check *check,
                                char storage[REG_SINCE_SIZE])
 {
-    struct reg_since since = {0, 0};
+    struct reg_since since;
     if (change->cause == CHANGE_REFRESH && r->cache != NULL) {
         return; /* a client agent shows the servers' index */
     }
@@ -108,12 +105,10 @@ static void writer_stamp_check(const struct reg *r,
         since = reg_since_of(check);
     } else {
         check->since = slice_of(NULL, 0);
-        if (r->feature_version >= FEATURE_HISTORY) {
-            const struct reg_check *before = change->before;
-            const struct reg_since now = {r->state.index, r->wall_ns / 1000000};
-            const bool same_status = before != NULL && slice_eq(before->status, check->status);
-            since = same_status ? reg_since_of(before) : now;
-        }
+        const struct reg_check *before = change->before;
+        const struct reg_since now = {r->state.index, r->wall_ns / 1000000};
+        const bool same_status = before != NULL && slice_eq(before->status, check->status);
+        since = same_status ? reg_since_of(before) : now;
     }
     check->modify_index = r->state.index;
     if (since.index != 0) {
@@ -128,9 +123,6 @@ static void writer_store_check(struct reg *r, const struct check_change *change)
         rows_drop_check(r, change->before);
     } else if (change->before != NULL) {
         rows_unindex_check(r, change->before, change->after);
-    }
-    if (change->cause == CHANGE_MOVE && legacy_move_invalidates_sessions(r)) {
-        sessions_end_of_check(r, change->before->node, change->before->check_id);
     }
     if (change->after != NULL) {
         char storage[REG_SINCE_SIZE];

@@ -1,6 +1,7 @@
 /* The cache keeps the servers' maintenance while they lack its local node or instance. */
 #include "base/log/log.h"
 #include "registry/cache/rejected.h"
+#include "registry/gc/gc_private.h"
 #include "tests/unit/cluster/cache_fixture.h"
 
 #define OF_INSTANCE "_service_maintenance:own"
@@ -165,11 +166,36 @@ static void test_maintenance_of_the_node_stays_until_the_node_returns(void **sta
     assert_false(has_check(OF_NODE));
 }
 
+/* A cache has no later log entries that could complete a deletion. */
+static void test_a_local_deletion_is_never_deferred(void **state)
+{
+    (void)state;
+    struct buf command = BUF_INIT;
+    const struct reg_check check = {
+        .check_id = SLICE_LIT("c"), .service_id = SLICE_LIT("w"), .origin = REG_ORIGIN_AGENT};
+    const struct reg_register registration = {
+        .flags = REG_REG_SERVICE,
+        .node.name = SLICE_LIT(LOCAL_NODE),
+        .service = {.id = SLICE_LIT("w"), .name = SLICE_LIT("web"), .origin = REG_ORIGIN_AGENT},
+        .checks = &check,
+        .n_checks = 1};
+    F.agent.reg->gc->inline_max_us = F.agent.reg->gc->inline_rows_min = 0;
+    reg_command_register(&command, &registration);
+    assert_true(apply_local(&command).ok);
+    buf_reset(&command);
+    reg_command_deregister(&command, &(struct reg_deregister){.node = SLICE_LIT(LOCAL_NODE),
+                                                              .service_id = SLICE_LIT("w")});
+    assert_true(apply_local(&command).ok);
+    assert_false(state_lags(&F.agent.reg->state));
+    buf_fini(&command);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_a_local_deletion_is_never_deferred),
         TEST(test_maintenance_stays_until_the_servers_restore_it),
         TEST(test_maintenance_ends_with_the_first_update_that_has_the_instance),
         TEST(test_maintenance_ends_with_the_local_instance),

@@ -31,15 +31,6 @@ static uint64_t web_index(struct test_store *store)
     return index_of(store, REG_W_SERVICE, "web");
 }
 
-/* Stores the feature version of an agent of 0.3.0, as each of its updates does. */
-static void store_old_feature_version(void)
-{
-    store_begin(F.agent.reg);
-    F.agent.reg->feature_version = FEATURE_SPLIT_LOOKUPS - 1;
-    (void)feature_version_store(F.agent.reg);
-    reg_commit(F.agent.reg);
-}
-
 static void test_only_a_valid_split_for_lookups_stays(void **state)
 {
     static const char *const values[] = {SPLIT_FOR_GATEWAYS(95, 5), SPLIT_FOR_LOOKUPS(95, 6), "/a"};
@@ -92,17 +83,22 @@ static void test_a_restart_keeps_the_split_and_the_hash(void **state)
     assert_int_equal(web_index(&F.agent), web_index(&F.server));
 }
 
-static void test_the_split_is_requested_again_after_an_old_release(void **state)
+static void test_a_cache_below_the_floor_is_discarded(void **state)
 {
     (void)state;
     connect_with_split();
-    const uint64_t before = web_index(&F.agent);
-    store_old_feature_version();
+    store_begin(F.agent.reg);
+    F.agent.reg->feature_version = FEATURE_FLOOR - 1;
+    feature_version_store(F.agent.reg);
+    reg_commit(F.agent.reg);
     restart_agent(LOCAL_NODE, true);
     assert_int_equal(counts_of(&F.agent).kvs, 0);
+    assert_int_equal(counts_of(&F.agent).instances, 0);
+    assert_int_equal(reg_feature_version(F.agent.reg), 0);
+    assert_int_equal(reg_cache_position(F.agent.reg).index, 0);
     connect_agent();
+    assert_int_equal(fetch(REG_CACHE_SERVICE, "Web"), 0);
     assert_split("v1=95 v2=5");
-    assert_true(web_index(&F.agent) > before);
 }
 
 static void test_invalid_items_are_rejected(void **state)
@@ -112,17 +108,15 @@ static void test_invalid_items_are_rejected(void **state)
         const char *body;
         int expected;
         uint8_t kind;
-        uint8_t version;
         bool removed;
     } rows[] = {
-        {"valid", SPLIT_FOR_LOOKUPS(95, 5), 0, REG_CACHE_SERVICE, 15, false},
-        {"removal", "", 0, REG_CACHE_SERVICE, 15, true},
-        {"removal with a body", SPLIT_FOR_LOOKUPS(95, 5), E_PROTO, REG_CACHE_SERVICE, 15, true},
-        {"of a node", SPLIT_FOR_LOOKUPS(95, 5), E_PROTO, REG_CACHE_NODE, 15, false},
-        {"before its version", SPLIT_FOR_LOOKUPS(95, 5), E_PROTO, REG_CACHE_SERVICE, 14, false},
-        {"for gateways", SPLIT_FOR_GATEWAYS(95, 5), E_PROTO, REG_CACHE_SERVICE, 15, false},
-        {"wrong sum", SPLIT_FOR_LOOKUPS(95, 6), E_UNSUPPORTED, REG_CACHE_SERVICE, 15, false},
-        {"empty", "", E_UNSUPPORTED, REG_CACHE_SERVICE, 15, false},
+        {"valid", SPLIT_FOR_LOOKUPS(95, 5), 0, REG_CACHE_SERVICE, false},
+        {"removal", "", 0, REG_CACHE_SERVICE, true},
+        {"removal with a body", SPLIT_FOR_LOOKUPS(95, 5), E_PROTO, REG_CACHE_SERVICE, true},
+        {"of a node", SPLIT_FOR_LOOKUPS(95, 5), E_PROTO, REG_CACHE_NODE, false},
+        {"for gateways", SPLIT_FOR_GATEWAYS(95, 5), E_PROTO, REG_CACHE_SERVICE, false},
+        {"wrong sum", SPLIT_FOR_LOOKUPS(95, 6), E_UNSUPPORTED, REG_CACHE_SERVICE, false},
+        {"empty", "", E_UNSUPPORTED, REG_CACHE_SERVICE, false},
     };
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -131,7 +125,7 @@ static void test_invalid_items_are_rejected(void **state)
         struct reg_update update = {.kind = rows[i].kind,
                                     .status = REG_UPDATE_CHANGES,
                                     .name = SLICE_LIT("web"),
-                                    .rules = rows[i].version};
+                                    .rules = FEATURE_VERSION};
         reg_update_put_item(
             &items, &(struct reg_update_item){.type = REG_ITEM_OTHER,
                                               .removed = rows[i].removed,
@@ -156,7 +150,7 @@ int main(void)
         TEST(test_a_service_without_instances_follows_its_split),
         TEST(test_a_lazy_delete_ends_blocking_queries_at_once),
         TEST(test_a_restart_keeps_the_split_and_the_hash),
-        TEST(test_the_split_is_requested_again_after_an_old_release),
+        TEST(test_a_cache_below_the_floor_is_discarded),
         cmocka_unit_test(test_invalid_items_are_rejected),
     };
     log_set_level(LOG_LEVEL_ERROR);

@@ -23,7 +23,6 @@
 #define HOUR_NS ((int64_t)3600 * 1000000000)
 
 static struct test_store store;
-static uint8_t rules; /* of the next entries */
 
 /* Applies and frees @cmd as an entry that advances the log clock by @steps. Does not commit. */
 static void apply_entry(struct buf *cmd, uint16_t steps)
@@ -35,7 +34,6 @@ static void apply_entry(struct buf *cmd, uint16_t steps)
     buf_add_slice(&entry, buf_slice(cmd));
     reg_batch_end(&entry, 1);
     assert_true(buf_ok(&entry));
-    reg_batch_set_feature_version(entry.p, rules);
     reg_batch_set_elapsed(entry.p, steps);
     reg_apply(store.reg, ++store.raft_index, 1, buf_slice(&entry), &result, 1, &n);
     assert_int_equal(result.status, 0);
@@ -140,7 +138,6 @@ static int setup(void **state)
 {
     (void)state;
     store = (struct test_store){.history_bytes = 0};
-    rules = FEATURE_VERSION;
     test_store_open(&store);
     return 0;
 }
@@ -260,34 +257,6 @@ static void test_instances_of_a_lazily_deleted_node_are_recorded(void **state)
     }
 }
 
-static void test_older_rules_keep_records_in_memory_only(void **state)
-{
-    (void)state;
-    register_and_deregister("replicated");
-    const uint64_t rows = meta_rows();
-    rules = FEATURE_DEREGISTERED_IDS - 1;
-    register_and_deregister("mixed");
-    register_and_deregister("shared");
-    register_instance("shared", "10.0.0.9", 0);
-    advance_clock(DEPARTED_RETENTION_NS);
-    assert_int_equal(meta_rows(), rows);
-    assert_true(recorded("replicated"));
-    assert_true(recorded("mixed"));
-    assert_false(recorded("shared"));
-}
-
-static void test_records_in_memory_apply_after_an_upgrade_until_they_expire(void **state)
-{
-    (void)state;
-    rules = FEATURE_DEREGISTERED_IDS - 1;
-    register_and_deregister("web");
-    rules = FEATURE_VERSION;
-    advance_clock(DEPARTED_RETENTION_NS - REG_STEP_NS);
-    assert_true(recorded("web"));
-    advance_clock(REG_STEP_NS);
-    assert_false(recorded("web"));
-}
-
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
@@ -301,8 +270,6 @@ int main(void)
         TEST(test_a_registrar_mark_outlives_the_tombstones_of_its_id),
         TEST(test_a_host_is_not_a_registrar),
         TEST(test_instances_of_a_lazily_deleted_node_are_recorded),
-        TEST(test_older_rules_keep_records_in_memory_only),
-        TEST(test_records_in_memory_apply_after_an_upgrade_until_they_expire),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

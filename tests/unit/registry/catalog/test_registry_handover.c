@@ -35,7 +35,7 @@ static const struct instance on_agent = {.node = "host",
                                          .check = "ping",
                                          .origin = REG_ORIGIN_AGENT};
 
-static void apply(struct buf *command, uint8_t version)
+static void apply(struct buf *command)
 {
     struct buf entry = BUF_INIT;
     struct reg_result result;
@@ -43,7 +43,6 @@ static void apply(struct buf *command, uint8_t version)
     reg_batch_begin(&entry, 0);
     buf_add_slice(&entry, buf_slice(command));
     reg_batch_end(&entry, 1);
-    reg_batch_set_feature_version(entry.p, version);
     reg_apply(store.reg, ++store.raft_index, 1, buf_slice(&entry), &result, 1, &n);
     reg_commit(store.reg);
     assert_int_equal(result.status, 0);
@@ -51,11 +50,11 @@ static void apply(struct buf *command, uint8_t version)
     buf_fini(command);
 }
 
-static void apply_registration(const struct reg_register *registration, uint8_t version)
+static void apply_registration(const struct reg_register *registration)
 {
     struct buf command = BUF_INIT;
     reg_command_register(&command, registration);
-    apply(&command, version);
+    apply(&command);
 }
 
 static void add_node(const char *name, const char *address, bool is_server)
@@ -71,10 +70,10 @@ static void add_node(const char *name, const char *address, bool is_server)
                     .origin = REG_ORIGIN_SYSTEM},
         .checks = &health,
         .n_checks = 1};
-    apply_registration(&registration, FEATURE_VERSION);
+    apply_registration(&registration);
 }
 
-static void add_with_version(struct instance instance, const char *status, uint8_t version)
+static void add(struct instance instance, const char *status)
 {
     const struct reg_check check = {.check_id = slice_str(instance.check),
                                     .status = slice_str(status),
@@ -91,19 +90,14 @@ static void add_with_version(struct instance instance, const char *status, uint8
                     .origin = instance.origin},
         .checks = &check,
         .n_checks = 1};
-    apply_registration(&registration, version);
-}
-
-static void add(struct instance instance, const char *status)
-{
-    add_with_version(instance, status, FEATURE_VERSION);
+    apply_registration(&registration);
 }
 
 static void add_check(const char *node, struct reg_check check)
 {
     const struct reg_register registration = {
         .node.name = slice_str(node), .checks = &check, .n_checks = 1};
-    apply_registration(&registration, FEATURE_VERSION);
+    apply_registration(&registration);
 }
 
 /* Returns the CreateIndex of @instance, or 0 if it does not exist. */
@@ -186,8 +180,6 @@ static void an_instance_with_another_address_than_its_host_stays(void **state)
     assert_int_not_equal(created(first), 0);
     add(first, "passing");
     assert_int_not_equal(created(second), 0);
-    add_with_version(first, "passing", FEATURE_AGENT_REMOVALS - 1);
-    assert_int_equal(created(second), 0);
 }
 
 static void agents_with_one_node_address_keep_their_instances(void **state)
@@ -252,14 +244,6 @@ static void maintenance_moves_but_a_check_that_is_no_longer_defined_does_not(voi
     assert_int_equal(status_of("server", "_service_maintenance:web"), REG_CRITICAL);
 }
 
-static void an_entry_of_an_older_feature_version_moves_nothing(void **state)
-{
-    (void)state;
-    add_with_version(on_agent, "passing", FEATURE_CLIENT_AGENTS - 1);
-    add_with_version(on_server, "passing", FEATURE_CLIENT_AGENTS - 1);
-    assert_int_not_equal(created(on_agent), 0);
-}
-
 static void the_catalog_can_set_the_status_of_an_agents_check(void **state)
 {
     (void)state;
@@ -282,7 +266,6 @@ int main(void)
         TEST(different_instances_stay),
         TEST(two_agents_keep_their_instances_at_one_address),
         TEST(maintenance_moves_but_a_check_that_is_no_longer_defined_does_not),
-        TEST(an_entry_of_an_older_feature_version_moves_nothing),
         TEST(the_catalog_can_set_the_status_of_an_agents_check),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

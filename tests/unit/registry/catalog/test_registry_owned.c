@@ -220,11 +220,6 @@ static void test_what_moves_and_what_does_not(void **state)
             fail_msg("row %zu: on %s, expected %s", i, homes(rows[i].then.id), rows[i].homes);
         }
     }
-    S.old_rules = true; /* then another port was another instance */
-    (void)put(&(struct wish){"a", "old", "10.1.0.1", 80, OWN, NULL});
-    (void)put(&(struct wish){"b", "old", "10.1.0.1", 81, OWN, NULL});
-    assert_string_equal(homes("old"), "a,b");
-    S.old_rules = false;
 }
 
 /* Instance @id with the check @check at @address registers, but not in the place of another host's.
@@ -643,9 +638,6 @@ static void test_no_host_takes_an_id_of_another(void **state)
     assert_int_equal(put_own("a", "v", "10.1.0.1", "alive"), 0);      /* one host, as in Consul */
     assert_int_equal(put_own("b", "w", "10.1.0.1", "alive"), 0);
     assert_string_equal(homes("w"), "b");
-    S.old_rules = true; /* a server is older, and would replace it */
-    assert_int_equal(put_own("b", "w", "10.1.0.2", "other"), 0);
-    S.old_rules = false;
 }
 
 static void test_a_host_finds_its_own_by_the_id_that_it_says(void **state)

@@ -369,23 +369,6 @@ static void test_only_a_server_changes_its_node(void **state)
     reg_read_end(S.rd);
 }
 
-static void test_while_a_server_is_older_nobody_owns_anything(void **state)
-{
-    (void)state;
-    (void)put(&web);
-    assert_int_equal(reg_feature_version(S.reg), FEATURE_VERSION);
-    S.old_rules = true;
-    (void)put(&script);
-    assert_int_equal(reg_feature_version(S.reg), 0);
-    test_store_reopen(&S, true);
-    assert_int_equal(reg_feature_version(S.reg), 0);
-    assert_string_equal(instance(), "0 0 primary");
-    (void)put(&web);
-    delete_by_catalog(REG_TXN_NODE, NULL);
-    assert_string_equal(instance(), "");
-    S.old_rules = false;
-}
-
 static void register_with_check(const char *node, const struct reg_service *s, const char *check_id)
 {
     struct buf cmd = BUF_INIT;
@@ -462,8 +445,6 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_service_named_consul_does_not_make_its_node_a_server,
                                         setup, teardown),
-        cmocka_unit_test_setup_teardown(test_while_a_server_is_older_nobody_owns_anything, setup,
-                                        teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

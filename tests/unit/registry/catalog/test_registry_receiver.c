@@ -36,7 +36,6 @@ static void put_server(const char *name, const char *status)
 static int set_up(void **state)
 {
     (void)state;
-    store.old_rules = false;
     test_store_open(&store);
     put_server("a", "passing");
     put_server("b", "passing");
@@ -131,15 +130,6 @@ static void an_instance_leaves_a_failed_server(void **state)
     assert_string_equal(roles(), "-o-");
 }
 
-static void an_instance_moves_until_the_finalization(void **state)
-{
-    (void)state;
-    store.old_rules = true;
-    put("a", "web", "check", REG_PROBE_HTTP);
-    put("b", "web", "check", REG_PROBE_HTTP);
-    assert_string_equal(roles(), "-o-");
-}
-
 static void move(const char *from, const char *to)
 {
     const struct reg_move request = {slice_str(from), slice_str(to), SLICE_LIT("web")};
@@ -169,7 +159,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(an_instance_stays_if_a_move_would_restart_a_check),
         TEST(an_instance_leaves_a_failed_server),
-        TEST(an_instance_moves_until_the_finalization),
         TEST(the_latest_receiver_lists_the_instance),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -78,22 +78,11 @@ static void thinned_marks_stay_close_and_never_run_ahead(void **state)
     }
 }
 
-static void nothing_is_recorded_while_an_old_server_exists(void **state)
-{
-    (void)state;
-    store.old_rules = true;
-    const uint64_t first = mark(0, 0);
-    mark(2, STEP_MS);
-    assert_int_equal(since_ms(first), 0);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(wall_clock_and_outages_do_not_count, set_up, tear_down),
         cmocka_unit_test_setup_teardown(thinned_marks_stay_close_and_never_run_ahead, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(nothing_is_recorded_while_an_old_server_exists, set_up,
                                         tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

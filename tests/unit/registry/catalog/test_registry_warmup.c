@@ -236,14 +236,6 @@ static void test_it_goes_on_when_its_server_dies(void **state)
     buf_fini(&to);
 }
 
-static void test_beside_an_older_server_there_is_none(void **state)
-{
-    (void)state;
-    S.old_rules = true;
-    put("a", "50s", "passing");
-    assert_int_equal(step_of("a"), WARMUP_STEPS);
-}
-
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -255,7 +247,6 @@ int main(void)
         TEST(test_an_instance_that_goes_is_forgotten),
         TEST(test_it_goes_on_after_a_restart),
         TEST(test_it_goes_on_when_its_server_dies),
-        TEST(test_beside_an_older_server_there_is_none),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

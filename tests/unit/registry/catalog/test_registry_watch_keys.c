@@ -7,7 +7,7 @@
 #include "base/log/log.h"
 #include "registry/batch.h"
 #include "registry/catalog/owned.h"
-#include "registry/feature.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/gc/gc_private.h"
 #include "registry/machine/machine.h"
 #include "tests/unit/cluster/cache_fixture.h"
@@ -43,7 +43,6 @@ static struct view views[VIEWS_MAX];
 static size_t n_views;
 static uint64_t seed;
 static uint64_t random_state;
-static uint8_t feature_version;
 static bool is_lazy;                /* the server deletes with range tombstones */
 static uint64_t checks_index;       /* the server's REG_W_CHECKS at the last observation */
 static unsigned n_deferred_indexes; /* that garbage collection has raised */
@@ -253,12 +252,10 @@ static void expect(bool holds, const char *fault, const struct view *view)
     }
 }
 
-/* An agent shows the servers' indexes, which test_cache_replication.c compares. Earlier feature
- * versions omit some index changes. */
+/* An agent shows the servers' indexes, which test_cache_replication.c compares. */
 static bool needs_new_index(const struct view *view)
 {
-    return view->store == &F.server && view->kind != REG_W_AGENT &&
-           feature_version == FEATURE_VERSION;
+    return view->store == &F.server && view->kind != REG_W_AGENT;
 }
 
 /* A lazy deletion does not read the checks, so garbage collection raises the index of an outdated
@@ -282,12 +279,6 @@ static void expect_index(struct view *view, uint64_t index, bool changed)
     }
 }
 
-static bool misses_moves(const struct view *view)
-{
-    return view->store == &F.server && view->kind == REG_W_INSTANCES &&
-           feature_version < FEATURE_MOVE_NOTICE;
-}
-
 /* Compares each view with a new rendering. Returns the number of touched views. */
 static unsigned observe(void)
 {
@@ -302,7 +293,7 @@ static unsigned observe(void)
         reg_read_end(view->store->rd);
         const uint64_t body = hash64(HASH64_INIT, buf_slice(&text));
         const uint64_t index = index_of(view->store, view->kind, view->name);
-        const bool changed = body != view->body && view->body != 0 && !misses_moves(view);
+        const bool changed = body != view->body && view->body != 0;
         expect(view->touched || !changed, "a change without a notification", view);
         expect_index(view, index, changed);
         n_touched += view->touched;
@@ -325,7 +316,6 @@ static struct reg_result apply_on_server(const struct buf *command)
     reg_batch_begin(&entry, (int64_t)F.server.raft_index * 1000000000);
     buf_add_slice(&entry, buf_slice(command));
     reg_batch_end(&entry, 1);
-    reg_batch_set_feature_version(entry.p, feature_version);
     reg_apply(F.server.reg, ++F.server.raft_index, 1, buf_slice(&entry), &result, 1, &n);
     reg_commit(F.server.reg);
     buf_fini(&entry);
@@ -531,21 +521,49 @@ static void begin_history(void)
     (void)observe();
 }
 
-/* Every other history begins before an upgrade, which leaves checks with outdated copies. Every
- * third one deletes lazily. Garbage collection also notifies, so that history repeats no command.
- */
+/* Gives the checks of instances a random service name. A rename under an earlier release has left
+ * such rows in stored states. */
+static void outdate_copies(void)
+{
+    struct reg *r = F.server.reg;
+    struct buf record = BUF_INIT;
+    store_begin(r);
+    for (size_t i = 0; i < COUNT(nodes) * COUNT(check_ids); i++) {
+        struct reg_check before;
+        if (rows_keep_check(r, slice_str(nodes[i / COUNT(check_ids)]),
+                            slice_str(check_ids[i % COUNT(check_ids)]), &record, &before) &&
+            before.service_id.len > 0 && !slice_is(before.node, LOCAL_NODE)) {
+            struct reg_check after = before;
+            after.service_name = PICK(services);
+            rows_unindex_check(r, &before, &after);
+            rows_put_check(r, &after);
+        }
+    }
+    r->all_changed = true;
+    reg_commit(r);
+    buf_fini(&record);
+    pass_barrier();
+    for (size_t i = 0; i < n_views; i++) {
+        views[i].body = 0; /* no command has made this change */
+    }
+    (void)observe();
+}
+
+/* Every other history has checks with outdated copies. Every third one deletes lazily. Garbage
+ * collection also notifies, so that history repeats no command. */
 static void run_history(void)
 {
     is_lazy = seed % 3 == 0;
     random_state = hash64_mix(seed);
-    feature_version = seed % 2 == 0 ? FEATURE_CHECK_FOLLOWS_NAME - 1 : FEATURE_VERSION;
     begin_history();
     if (is_lazy) {
         F.server.reg->gc->inline_max_us = F.server.reg->gc->inline_rows_min = 0;
         F.server.reg->gc->step_us = 1;
     }
     for (unsigned i = 0; i < STEPS; i++) {
-        feature_version = i < STEPS / 2 ? feature_version : FEATURE_VERSION;
+        if (seed % 2 == 0 && i % (STEPS / 6) == 0) {
+            outdate_copies();
+        }
         step(!is_lazy && i % 4 == 0);
     }
     for (; n_views > 0; n_views--) {
@@ -581,7 +599,7 @@ static void test_a_local_check_leaves_the_previous_name_of_its_instance(void **s
 static void test_garbage_collection_raises_the_index_of_an_outdated_name(void **state)
 {
     (void)state;
-    seed = 174;
+    seed = 12;
     n_deferred_indexes = 0;
     run_history();
     assert_true(n_deferred_indexes > 0);

@@ -79,13 +79,11 @@ static void clock_runs_between_entries(void **state)
     assert_true(age_of(index, START_MS, START_MS).min_ms > 0);
 }
 
-static void changes_before_the_finalization_have_the_age_of_their_date(void **state)
+static void changes_before_the_first_mark_have_the_age_of_their_date(void **state)
 {
     (void)state;
-    store.old_rules = true;
-    const uint64_t index = tick(START_MS);
+    const uint64_t index = reg_published_index(store.reg);
     assert_int_equal(age_of(index, START_MS, START_MS + DAY_MS).min_ms, DAY_MS);
-    store.old_rules = false;
     tick(START_MS);
     tick(START_MS);
     assert_int_equal(age_of(index, START_MS, START_MS + DAY_MS).min_ms, DAY_MS);
@@ -98,7 +96,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(limits_enclose_the_age_whatever_the_wall_clocks_show,
                                         set_up, tear_down),
         cmocka_unit_test_setup_teardown(clock_runs_between_entries, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(changes_before_the_finalization_have_the_age_of_their_date,
+        cmocka_unit_test_setup_teardown(changes_before_the_first_mark_have_the_age_of_their_date,
                                         set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -337,7 +337,7 @@ static void a_row_comes_back_as_it_was_and_never_when_cut(void **state)
     s.hash.marks[REG_HASH_MARKS - 1] = (struct state_mark){4096, 6};
     struct buf row = BUF_INIT;
     struct state back;
-    state_encode(&row, &s, FEATURE_VERSION);
+    state_encode(&row, &s);
     assert_int_equal(state_decode(buf_slice(&row), &back), 0);
     assert_int_equal(back.gone[WATCH_KINDS - 1], 77);
     assert_int_equal(back.hash.chain, 4);

@@ -1,7 +1,7 @@
 /* registry/: what concerns many rows is left for later entries, and nobody can tell. Two stores
- * take the same random commands. One does everything at once, as servers did before feature
- * version 3. The other leaves what it can for later, and sweeps a few rows with each entry. After
- * each command every read must be the same.
+ * take the same random commands. One does everything at once, because these small commands fit the
+ * default budget. The other leaves what it can for later, and sweeps a few rows with each entry.
+ * After each command every read must be the same.
  *
  *     test_registry_gc [SEED [ROUNDS]]      a seed that failed is printed, and plays the same
  * again */
@@ -29,6 +29,7 @@
 #include "registry/machine/machine.h"
 #include "registry/prepared/prepared.h"
 #include "registry/routes/route.h"
+#include "registry/snapshot/restore_options.h"
 #include "registry/snapshot/snapshot.h"
 #include "tests/support/store.h"
 
@@ -51,7 +52,6 @@ static bool checks_left; /* ... to checks of instances that went */
 
 struct side {
     struct test_store s;
-    uint8_t rules;
     struct buf seen;
     uint64_t news[NEWS];
     unsigned n_news;
@@ -416,7 +416,6 @@ static struct reg_result apply_to(struct side *d, struct slice cmd, unsigned n, 
     reg_batch_begin(&entry, 1);
     buf_add_slice(&entry, cmd);
     reg_batch_end(&entry, n);
-    reg_batch_set_feature_version(entry.p, d->rules);
     reg_batch_set_elapsed(entry.p, passed);
     reg_apply(d->s.reg, ++d->s.raft_index, 1, buf_slice(&entry), results, 8, &got);
     reg_commit(d->s.reg);
@@ -619,12 +618,8 @@ static int on_forged_row(void *arg, unsigned table, struct slice key, struct sli
 static void restore_step(struct side *to, enum reg_command_type type, uint64_t n, struct slice b)
 {
     struct buf cmd = BUF_INIT;
-    const uint8_t rules = to->rules;
-    /* Later rules merge the live catalog into the archive's: test_registry_restore.c. */
-    to->rules = rules < FEATURE_RESTORE_MERGE ? rules : FEATURE_RESTORE_MERGE - 1;
     reg_command_restore(&cmd, type, &(struct reg_restore){1, n, b});
     assert_int_equal(apply_to(to, buf_slice(&cmd), 1, 0).status, 0);
-    to->rules = rules;
     buf_fini(&cmd);
 }
 
@@ -674,6 +669,7 @@ static void move_by_archive(struct side *d)
         d->s.reg->gc->step_us = 1;
     }
     live_otherwise(d);
+    buf_put_u8(&a.header, REG_RESTORE_TRUST_HEALTH);
     restore_step(d, REG_CMD_RESTORE_BEGIN, a.n, buf_slice(&a.header));
     restore_step(d, REG_CMD_RESTORE_ROWS, 0, buf_slice(&a.rows));
     restore_step(d, REG_CMD_RESTORE_END, a.n, slice_of(NULL, 0));
@@ -684,18 +680,15 @@ static void move_by_archive(struct side *d)
 
 /* ---- rounds ---- */
 
-/* Until nothing is left; with @older, by an entry of servers that cannot sweep. */
-static void sweep_out(bool older)
+/* Until nothing is left. */
+static void sweep_out(void)
 {
     struct buf cmd = BUF_INIT;
-    const uint8_t version = lazy.rules;
-    lazy.rules = older ? 2 + seed % 2 : version;
     for (unsigned i = 0; reg_gc_due(lazy.s.reg, &cmd); i++) {
-        assert_true(i < (older ? 1 : 10000));
+        assert_true(i < 10000);
         apply_both(&cmd, 1, 0);
         compare("sweeping");
     }
-    lazy.rules = version;
     buf_fini(&cmd);
 }
 
@@ -761,7 +754,7 @@ static void the_past_is_as_it_was(void **state)
         struct rng rng;
         struct buf cmd = BUF_INIT;
         rng_seed(&rng, seed);
-        lazy = (struct side){.rules = FEATURE_VERSION, .s.history_bytes = 1 << 30};
+        lazy = (struct side){.s.history_bytes = 1 << 30};
         test_store_open(&lazy.s);
         lazy.s.reg->gc->inline_max_us = lazy.s.reg->gc->inline_rows_min = seed % 2 == 0 ? 0 : 6000;
         lazy.s.reg->gc->step_us = 1;
@@ -803,7 +796,7 @@ static void the_past_moves_with_an_archive(void **state)
     for (seed = first_seed + 3000; seed < first_seed + 3000 + rounds; seed++) {
         struct rng rng;
         rng_seed(&rng, seed);
-        lazy = (struct side){.rules = FEATURE_VERSION, .s.history_bytes = 1 << 30};
+        lazy = (struct side){.s.history_bytes = 1 << 30};
         test_store_open(&lazy.s);
         lazy.s.reg->gc->inline_max_us = lazy.s.reg->gc->inline_rows_min = seed % 2 == 0 ? 0 : 6000;
         lazy.s.reg->gc->step_us = 1;
@@ -876,7 +869,7 @@ static void a_forged_past_ends_no_reader(void **state)
     for (seed = first_seed + 4000; seed < first_seed + 4000 + rounds; seed++) {
         struct rng rng;
         rng_seed(&rng, seed);
-        lazy = (struct side){.rules = FEATURE_VERSION, .s.history_bytes = 1 << 30};
+        lazy = (struct side){.s.history_bytes = 1 << 30};
         test_store_open(&lazy.s);
         for (step_now = 0; step_now < STEPS; step_now++) {
             go_on(&rng);
@@ -910,11 +903,7 @@ static void run_round(void (*end)(struct rng *rng))
 {
     struct rng rng;
     rng_seed(&rng, seed);
-    /* Both sides must agree on whether checks follow a renamed instance. In the current version,
-     * the default budget lets the plain side apply these small commands at once. */
-    const bool is_current = seed % 3 == 0;
-    lazy = (struct side){.rules = is_current ? FEATURE_VERSION : FEATURE_CHECK_FOLLOWS_NAME - 1};
-    plain = (struct side){.rules = is_current ? FEATURE_VERSION : 2};
+    lazy = plain = (struct side){.n_news = 0};
     test_store_open(&lazy.s);
     test_store_open(&plain.s);
     play(&rng);
@@ -927,7 +916,8 @@ static void run_round(void (*end)(struct rng *rng))
 
 static void end_swept(struct rng *rng)
 {
-    sweep_out(rng_below(rng, 2) == 0);
+    (void)rng;
+    sweep_out();
 }
 
 static void end_archived(struct rng *rng)
@@ -937,7 +927,7 @@ static void end_archived(struct rng *rng)
     move_by_archive(&plain);
     lazy.n_news = 0; /* another store */
     compare("from an archive");
-    sweep_out(false);
+    sweep_out();
 }
 
 static void nobody_can_tell_what_is_left_for_later(void **state)
@@ -1040,8 +1030,7 @@ static void tokens_and_rules_go_with_their_method_at_once(void **state)
     (void)state;
     const struct reg_acl method = {.kind = REG_ACL_METHOD, .id = SLICE_LIT("login")};
     const struct reg_acl other = {.kind = REG_ACL_METHOD, .id = SLICE_LIT("other")};
-    lazy = (struct side){.rules = FEATURE_VERSION};
-    plain = (struct side){.rules = 2};
+    lazy = plain = (struct side){.n_news = 0};
     test_store_open(&lazy.s);
     test_store_open(&plain.s);
     lazy.s.reg->gc->inline_max_us = lazy.s.reg->gc->inline_rows_min = 0;

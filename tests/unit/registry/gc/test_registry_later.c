@@ -186,7 +186,6 @@ static const char *status_of(const char *id)
 static void end_all(void)
 {
     store_begin(S.reg);
-    S.reg->feature_version = FEATURE_VERSION;
     sessions_end_of_node(S.reg, SLICE_LIT("n"));
     sessions_settle(S.reg);
     reg_commit(S.reg);

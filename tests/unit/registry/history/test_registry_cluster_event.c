@@ -83,14 +83,6 @@ static void partitioned_server_cannot_add_an_outage(void **state)
     assert_int_equal(count_events(REG_EVENT_QUORUM), 1);
 }
 
-static void nothing_is_recorded_beside_an_older_server(void **state)
-{
-    (void)state;
-    store.old_rules = true;
-    report(1, REG_QUORUM_LOST);
-    assert_int_equal(count_events(REG_EVENT_LEADER), 0);
-}
-
 static void events_expire_with_the_history(void **state)
 {
     (void)state;
@@ -147,8 +139,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(first_finding_of_a_term_decides, set_up, tear_down),
         cmocka_unit_test_setup_teardown(partitioned_server_cannot_add_an_outage, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(nothing_is_recorded_beside_an_older_server, set_up,
-                                        tear_down),
         cmocka_unit_test_setup_teardown(events_expire_with_the_history, set_up, tear_down),
         cmocka_unit_test_setup_teardown(number_of_events_is_limited, set_up, tear_down),
         cmocka_unit_test(malformed_reports_are_rejected),

@@ -68,20 +68,20 @@ static uint64_t apply_history_op(const struct reg_history_op *op)
     return apply(&command);
 }
 
-static int next_command(struct reg_purge *purge, uint8_t features)
+static int next_command(struct reg_purge *purge)
 {
     reg_read_begin(store.rd);
-    const int rc = reg_purge_next(store.rd, purge, features);
+    const int rc = reg_purge_next(store.rd, purge);
     reg_read_end(store.rd);
     return rc;
 }
 
 /* Returns the number of purged versions. */
-static uint64_t purge_key(const char *key, uint8_t features)
+static uint64_t purge_key(const char *key)
 {
     struct reg_purge purge = {.name = slice_str(key)};
     int rc;
-    while ((rc = next_command(&purge, features)) == 0) {
+    while ((rc = next_command(&purge)) == 0) {
         (void)apply_history_op(&purge.command);
     }
     assert_int_equal(rc, E_EOF);
@@ -137,7 +137,7 @@ static void assert_value_at(const char *key, uint64_t index, const char *expecte
     assert_true(equal);
 }
 
-static void check_random_versions(const char *key, uint64_t seed, uint8_t features)
+static void check_random_versions(const char *key, uint64_t seed)
 {
     static char value[9000];
     static uint64_t indexes[WRITES];
@@ -155,7 +155,7 @@ static void check_random_versions(const char *key, uint64_t seed, uint8_t featur
         indexes[i] = test_put(&store, "neighbor", value).index;
     }
     const uint64_t current = test_put(&store, key, "").index;
-    assert_int_equal(purge_key(key, features), versions);
+    assert_int_equal(purge_key(key), versions);
     for (unsigned i = 0; i < WRITES; i++) {
         (void)snprintf(value, sizeof value, "%u", i);
         assert_value_at(key, indexes[i], exists[i] ? "(purged)" : "(absent)");
@@ -169,9 +169,9 @@ static void every_version_is_marked_and_other_keys_are_unchanged(void **state)
     char long_key[600] = {0};
     (void)state;
     memset(long_key, 'k', sizeof long_key - 1);
-    check_random_versions("a", 1, FEATURE_HISTORY);
-    check_random_versions("z", 2, FEATURE_VERSION);
-    check_random_versions(long_key, 3, FEATURE_VERSION);
+    check_random_versions("a", 1);
+    check_random_versions("z", 2);
+    check_random_versions(long_key, 3);
     erase_files(&store);
 }
 
@@ -185,9 +185,7 @@ static void a_row_that_awaits_garbage_collection_is_purged(void **state)
     }
     const uint64_t index = test_put(&store, "app/zz", SECRET).index;
     const uint64_t deleted = delete_keys(REG_KV_DELETE_TREE, "app/");
-    struct reg_purge with_older_server = {.name = SLICE_LIT("app/zz")};
-    assert_int_equal(next_command(&with_older_server, FEATURE_HISTORY), E_BUSY);
-    assert_int_equal(purge_key("app/zz", FEATURE_VERSION), 1);
+    assert_int_equal(purge_key("app/zz"), 1);
     assert_value_at("app/zz", index, "(purged)");
     assert_value_at("app/zz", deleted, "(absent)");
     erase_files(&store);
@@ -203,7 +201,7 @@ static void expired_versions_that_await_deletion_are_erased(void **state)
     (void)apply_history_op(&(struct reg_history_op){.verb = REG_HISTORY_FORGET, .index = floor});
     test_store_reopen(&store, true);
     tidy(&store);
-    assert_int_equal(purge_key("key", FEATURE_VERSION), 0);
+    assert_int_equal(purge_key("key"), 0);
     erase_files(&store);
 }
 
@@ -216,7 +214,7 @@ static void the_request_survives_a_restart_and_a_state_transfer(void **state)
     (void)test_put(&store, "key", SECRET);
     test_store_reopen(&store, true);
     (void)delete_keys(REG_KV_DELETE, "key");
-    (void)purge_key("key", FEATURE_VERSION);
+    (void)purge_key("key");
     test_store_reopen(&store, true);
 
     test_store_open(&other);
@@ -244,7 +242,7 @@ static void one_erasure_covers_all_earlier_purges(void **state)
     assert_int_equal(reg_checkpoint(store.reg, &index, &term, &error), 0); /* retains the pages */
     for (char key[] = "a"; key[0] <= 'f'; key[0]++) {
         (void)test_put(&store, key, "rotated");
-        assert_int_equal(purge_key(key, FEATURE_ERASING_PURGE), 1);
+        assert_int_equal(purge_key(key), 1);
     }
     erase_files(&store);
 }

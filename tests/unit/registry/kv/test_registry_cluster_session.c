@@ -198,17 +198,6 @@ static void renaming_moves_sessions_in_batches(void **state)
     assert_int_equal(sessions_on("a") + sessions_on("abandoned"), 0);
 }
 
-static void sessions_stay_while_the_cluster_has_an_older_server(void **state)
-{
-    (void)state;
-    create_sessions("a", 1, true);
-    store.old_rules = true;
-    assert_false(rehome());
-    assert_int_equal(sessions_on("a"), 1);
-    assert_int_equal(test_deregister(&store, "a", "", "").status, 0);
-    assert_int_equal(sessions_on("b") + sessions_on("c"), 0);
-}
-
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -218,7 +207,6 @@ int main(void)
         TEST(rehoming_moves_sessions_in_batches),
         TEST(deleting_the_node_moves_sessions_to_a_live_server),
         TEST(renaming_moves_sessions_in_batches),
-        TEST(sessions_stay_while_the_cluster_has_an_older_server),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

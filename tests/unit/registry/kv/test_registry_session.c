@@ -349,26 +349,6 @@ static void no_time_of_day_ends_a_lock_delay(void **state)
     }
 }
 
-/* Older servers go by the time of day, and so do all while there is one. */
-static void while_a_server_is_older_all_go_by_the_time_of_day(void **state)
-{
-    (void)state;
-    (void)create(&(struct wish){.id = ID_A, .lock_delay_ns = 5 * SECOND});
-    (void)create(&(struct wish){.id = ID_B, .lock_delay_ns = 5 * SECOND});
-    assert_true(lock_after(ID_A, 1000, 0));
-    S.old_rules = true;
-    end_after(ID_A, 2000);
-    assert_false(lock_after(ID_B, 2004, 100));
-    S.old_rules = false; /* the last one is replaced: the clock goes on from this entry */
-    assert_false(lock_after(ID_B, 2004, 100));
-    assert_false(lock_after(ID_B, 1000, 0));
-    assert_true(lock_after(ID_B, 1000, 1));
-    end_after(ID_B, 1000);
-    S.old_rules = true; /* one comes back, and its leader has no such time */
-    (void)create(&(struct wish){.id = ID_A});
-    assert_true(lock_after(ID_A, 3000, 0));
-}
-
 static void a_key_that_was_released_does_not_rest(void **state)
 {
     (void)state;
@@ -436,7 +416,6 @@ int main(void)
         TEST(a_session_of_many_keys_lets_all_of_them_go),
         TEST(a_lock_rests_for_the_lock_delay),
         TEST(no_time_of_day_ends_a_lock_delay),
-        TEST(while_a_server_is_older_all_go_by_the_time_of_day),
         TEST(a_key_that_was_released_does_not_rest),
         TEST(a_session_ends_with_what_it_is_linked_to),
 #undef TEST

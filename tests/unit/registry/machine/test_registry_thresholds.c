@@ -18,18 +18,12 @@
 #include "registry/disk/storage_private.h"
 #include "registry/gc/budget.h"
 #include "registry/machine/machine.h"
-#include "registry/routes/route.h"
 #include "registry/snapshot/snapshot.h"
 #include "registry/storage/tables_lmdb.h"
 #include "tests/support/store.h"
 
 /* The values of the private constants with the same names. */
-enum {
-    KEYS_MAX = 1024 * 1024,
-    HASHES_MAX = 65536,
-    SERVICES_MAX = 4000,
-    NOTED_MAX = 64 * 1024 * 1024
-};
+enum { KEYS_MAX = 1024 * 1024, HASHES_MAX = 65536, NOTED_MAX = 64 * 1024 * 1024 };
 enum { LONG_KEY = 400, NAME_SIZE = LONG_KEY + 1 };
 
 static struct test_store store;
@@ -52,7 +46,7 @@ static int teardown(void **state)
 }
 
 /* Apply @command as a log entry without committing it, and empty @command. */
-static void apply(struct buf *command, uint8_t rules)
+static void apply(struct buf *command)
 {
     struct buf entry = BUF_INIT;
     struct reg_result result;
@@ -60,7 +54,6 @@ static void apply(struct buf *command, uint8_t rules)
     reg_batch_begin(&entry, 1);
     buf_add_slice(&entry, buf_slice(command));
     reg_batch_end(&entry, 1);
-    reg_batch_set_feature_version(entry.p, rules);
     reg_apply(store.reg, ++store.raft_index, 1, buf_slice(&entry), &result, 1, &n);
     assert_int_equal(result.status, 0);
     buf_fini(&entry);
@@ -82,7 +75,7 @@ static void put_keys(int width, unsigned count)
         struct buf command = BUF_INIT;
         reg_command_kv(&command,
                        &(struct reg_kv_op){.verb = REG_KV_SET, .key = name_of(name, width, i)});
-        apply(&command, FEATURE_VERSION);
+        apply(&command);
     }
     reg_commit(store.reg);
 }
@@ -136,67 +129,6 @@ static void commit_with_too_many_keys_wakes_all_watchers(void **state)
     (void)state;
     assert_true(commit_wakes_all(5, HASHES_MAX + 1)); /* the names stay below KEYS_MAX */
     assert_false(commit_wakes_all(6, 100));
-}
-
-static void register_with_route(const char *node, unsigned number)
-{
-    char name[NAME_SIZE];
-    char tag[32];
-    struct buf command = BUF_INIT;
-    struct buf tags = BUF_INIT;
-    struct reg_list_builder builder;
-    const struct slice id = name_of(name, 1, number);
-    (void)snprintf(tag, sizeof tag, "route:GET /%u", number);
-    reg_list_begin(&builder, &tags);
-    reg_list_add(&builder, slice_str(tag));
-    const struct reg_register registration = {
-        .flags = REG_REG_NODE | REG_REG_SERVICE,
-        .node = {.name = slice_str(node), .address = SLICE_LIT("192.0.2.1")},
-        .service = {.id = id, .name = id, .tags = reg_list_end(&builder)}};
-    reg_command_register(&command, &registration);
-    apply(&command, FEATURE_LAZY_DELETE);
-    buf_fini(&tags);
-}
-
-/* Return the number of routes, and store the sum of their service numbers in @sum. */
-static unsigned count_routes(unsigned long *sum)
-{
-    struct reg_iter it;
-    struct reg_route route;
-    char name[NAME_SIZE];
-    unsigned n = 0;
-    *sum = 0;
-    reg_read_begin(store.rd);
-    reg_routes(store.rd, &it, slice_of(NULL, 0));
-    for (; reg_routes_next(&it, &route); n++) {
-        (void)snprintf(name, sizeof name, "%.*s", (int)route.service.len, route.service.p);
-        *sum += strtoul(name, NULL, 10);
-    }
-    reg_iter_end(&it);
-    reg_read_end(store.rd);
-    return n;
-}
-
-/* Only entries of a cluster with feature version 3 take this path. */
-static void deleting_a_large_node_removes_only_its_routes(void **state)
-{
-    enum { SHARED = 7, SEPARATE = 100000 };
-    struct buf command = BUF_INIT;
-    unsigned long sum;
-    (void)state;
-    for (unsigned i = 0; i <= SERVICES_MAX; i++) {
-        register_with_route("large", i);
-    }
-    register_with_route("small", SHARED);
-    register_with_route("small", SEPARATE);
-    reg_commit(store.reg);
-    assert_int_equal(count_routes(&sum), SERVICES_MAX + 2);
-
-    reg_command_deregister(&command, &(struct reg_deregister){.node = SLICE_LIT("large")});
-    apply(&command, FEATURE_LAZY_DELETE);
-    reg_commit(store.reg);
-    assert_int_equal(count_routes(&sum), 2);
-    assert_int_equal(sum, SHARED + SEPARATE);
 }
 
 static void *run_compaction(void *status)
@@ -263,7 +195,7 @@ static void apply_object(enum reg_acl_verb verb, struct reg_acl object)
 {
     struct buf command = BUF_INIT;
     reg_command_acl(&command, &(struct reg_acl_op){.verb = (uint8_t)verb, .object = object});
-    apply(&command, FEATURE_VERSION);
+    apply(&command);
 }
 
 /* Create or delete the token whose accessor and secret are @number. */
@@ -329,7 +261,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(commit_with_too_many_key_bytes_wakes_all_watchers),
         TEST(commit_with_too_many_keys_wakes_all_watchers),
-        TEST(deleting_a_large_node_removes_only_its_routes),
         TEST(compaction_is_canceled_by_too_many_writes),
         TEST(deleted_token_is_rejected_when_the_cache_is_full),
     };

@@ -365,59 +365,6 @@ static void a_file_that_never_had_routes_gets_them_when_it_is_opened(void **stat
         "web: instance a, Meta route-y: path must begin with '/'");
 }
 
-static void what_all_servers_know_at_last_is_read_again(void **state)
-{
-    (void)state;
-    S.old_rules = true;
-    web("n1", "a", "passing", META("route-x", "/x scheme=https tls_name=a.b", "route-y", "/y"));
-    test_put(&S, "routes/web/z", "/z scheme=https verify=none");
-    assert_routes("y /y x1");
-    assert_errors(
-        "web: instance a, Meta route-x: unknown field \"tls_name\" | "
-        "web: KV routes/web/z: unknown field \"verify\"");
-    S.old_rules = false;
-    test_put(&S, "any", "1");
-    struct buf cmd = BUF_INIT;
-    while (reg_gc_due(S.reg, &cmd)) {
-        test_store_apply(&S, &cmd, 0);
-    }
-    buf_fini(&cmd);
-    assert_routes("x /x x1, y /y x1, z /z x0");
-    assert_errors("");
-}
-
-static void base_paths_are_imported_when_all_servers_are_upgraded(void **state)
-{
-    (void)state;
-    S.old_rules = true;
-    web("n1", "a", "passing", META("base_path", "/b"));
-    assert_routes("");
-    S.old_rules = false;
-    test_put(&S, "any", "1");
-    struct buf cmd = BUF_INIT;
-    while (reg_gc_due(S.reg, &cmd)) {
-        test_store_apply(&S, &cmd, 0);
-    }
-    buf_fini(&cmd);
-    assert_routes("base_path /b x1, base_path-health /b/health x1, base_path-prefix /b/ x1");
-}
-
-static void an_older_server_can_join_while_routes_are_read_again(void **state)
-{
-    (void)state;
-    S.old_rules = true;
-    test_put(&S, "routes/a/a", "/a");
-    test_put(&S, "routes/b/b", "/b");
-    test_put(&S, "routes/c/c", "/c");
-    S.old_rules = false;
-    test_put(&S, "any", "1");
-    S.old_rules = true; /* the entry must finish the work that the previous one left */
-    test_put(&S, "any", "2");
-    struct buf cmd = BUF_INIT;
-    assert_false(reg_gc_due(S.reg, &cmd));
-    assert_routes("a /a x0, b /b x0, c /c x0");
-}
-
 #define TEST(f) cmocka_unit_test_setup_teardown(f, open_it, close_it)
 
 int main(void)
@@ -434,9 +381,6 @@ int main(void)
         TEST(a_service_has_at_most_a_thousand_routes),
         TEST(of_what_is_published_only_so_much_is_read),
         TEST(deletions_are_remembered_for_a_while),
-        TEST(what_all_servers_know_at_last_is_read_again),
-        TEST(base_paths_are_imported_when_all_servers_are_upgraded),
-        TEST(an_older_server_can_join_while_routes_are_read_again),
         TEST(a_file_that_never_had_routes_gets_them_when_it_is_opened),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,6 +14,7 @@
 #include "registry/acl/acl_object.h"
 #include "registry/kv/event.h"
 #include "registry/routes/route.h"
+#include "registry/snapshot/restore_options.h"
 #include "registry/snapshot/snapshot.h"
 #include "registry/snapshot/tar.h"
 #include "tests/support/store.h"
@@ -24,14 +25,6 @@ static int setup(void **state)
 {
     (void)state;
     test_store_open(&S);
-    return 0;
-}
-
-/* While an older server is in the cluster. */
-static int setup_old(void **state)
-{
-    (void)setup(state);
-    S.old_rules = true;
     return 0;
 }
 
@@ -131,6 +124,7 @@ static struct reg_result restore(const struct buf *archive, uint64_t id)
     uint64_t rows;
     struct errmsg e = {""};
     assert_int_equal(load(buf_slice(archive), 4096, &f, &meta, &rows, &e), 0);
+    buf_put_u8(&f.body, REG_RESTORE_TRUST_HEALTH); /* so that checks keep their saved rows */
     assert_int_equal(command(REG_CMD_RESTORE_BEGIN, id, rows, buf_slice(&f.body)).status, 0);
     assert_int_equal(command(REG_CMD_RESTORE_ROWS, id, 0, buf_slice(&f.rows)).status, 0);
     struct reg_result r = command(REG_CMD_RESTORE_END, id, rows, slice_of(NULL, 0));
@@ -197,6 +191,31 @@ static void rows_of(struct buf *out)
     buf_fini(&archive);
 }
 
+/* Replaces @out with the rows of the store, except the indexes of blocking queries. A restore
+ * raises those for the instances that it adds. */
+static void records_of(struct buf *out)
+{
+    struct buf archive = BUF_INIT;
+    struct found f;
+    struct archive_meta meta;
+    uint64_t rows;
+    struct errmsg e;
+    unsigned table;
+    struct slice key;
+    struct slice value;
+    save(&archive);
+    assert_int_equal(load(buf_slice(&archive), 65536, &f, &meta, &rows, &e), 0);
+    buf_reset(out);
+    for (struct rd in = rd_of(buf_slice(&f.rows));
+         state_row_next(&in, &table, &key, &value) == 0;) {
+        if (strstr(f.header.tables[table - 1], "index") == NULL) {
+            state_row_encode(out, table, key, value);
+        }
+    }
+    found_fini(&f);
+    buf_fini(&archive);
+}
+
 static void restored_rows_equal_the_saved_ones_byte_for_byte(void **state)
 {
     (void)state;
@@ -205,22 +224,20 @@ static void restored_rows_equal_the_saved_ones_byte_for_byte(void **state)
     struct buf after = BUF_INIT;
     fill();
     save(&archive);
-    rows_of(&before);
+    records_of(&before);
     change_everything();
-    rows_of(&after);
+    records_of(&after);
     assert_false(slice_eq(buf_slice(&before), buf_slice(&after)));
-    S.old_rules = true; /* current rules keep the live catalog: test_registry_restore.c */
+    test_deregister(&S, "n2", "", ""); /* a restore would keep it: test_registry_restore.c */
     uint64_t index = reg_published_index(S.reg);
     struct reg_result r = restore(&archive, 1);
     assert_int_equal(r.status, 0);
     assert_true(r.changed);
     assert_true(r.index > index);
-    buf_reset(&after);
-    rows_of(&after);
+    records_of(&after);
     assert_true(slice_eq(buf_slice(&before), buf_slice(&after)));
     test_store_reopen(&S, true);
-    buf_reset(&after);
-    rows_of(&after);
+    records_of(&after);
     assert_true(slice_eq(buf_slice(&before), buf_slice(&after)));
     assert_int_equal(reg_published_index(S.reg), r.index);
     buf_fini(&archive);
@@ -555,7 +572,6 @@ static void index_rows_that_lead_nowhere_are_dropped(void **state)
     state_header_encode(&body, &h);
     state_row_encode(&rows, 1, SLICE_LIT("web\0n\0id"), SLICE_LIT("n\0id"));
     state_row_encode(&rows, 2, SLICE_LIT("passing\0n\0c"), SLICE_LIT("n\0c"));
-    fill();
     command(REG_CMD_RESTORE_BEGIN, 1, 2, buf_slice(&body));
     command(REG_CMD_RESTORE_ROWS, 1, 0, buf_slice(&rows));
     assert_int_equal(command(REG_CMD_RESTORE_END, 1, 2, slice_of(NULL, 0)).status, 0);
@@ -644,31 +660,26 @@ static void a_tar_header_reads_back(void **state)
 }
 
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
-#define BOTH(f)                                                     \
-    T(f),                                                           \
-    {                                                               \
-#f " while a server is older", f, setup_old, teardown, NULL \
-    }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         T(restored_rows_equal_the_saved_ones_byte_for_byte),
-        BOTH(the_index_goes_on_above_the_archive_in_an_empty_store),
-        BOTH(routes_follow_what_was_restored),
-        BOTH(a_restore_wakes_everybody),
+        T(the_index_goes_on_above_the_archive_in_an_empty_store),
+        T(routes_follow_what_was_restored),
+        T(a_restore_wakes_everybody),
         T(an_archive_is_read_in_pieces_of_any_size),
         T(a_flipped_bit_anywhere_is_refused_or_changes_nothing),
         T(an_archive_that_ends_early_or_late_is_refused),
         T(what_is_no_archive_is_refused_in_the_words_of_go),
-        BOTH(index_rows_of_an_archive_do_not_count),
+        T(index_rows_of_an_archive_do_not_count),
         T(statuses_leave_nothing_behind),
-        BOTH(an_unfinished_restore_changes_nothing_and_a_later_one_takes_its_place),
-        BOTH(writes_during_a_restore_are_gone_after_it),
-        BOTH(pieces_that_are_missing_or_damaged_are_refused),
-        BOTH(index_rows_that_lead_nowhere_are_dropped),
-        BOTH(rows_that_would_end_the_process_later_are_refused),
-        BOTH(a_record_lies_where_it_belongs_whatever_its_key_was),
+        T(an_unfinished_restore_changes_nothing_and_a_later_one_takes_its_place),
+        T(writes_during_a_restore_are_gone_after_it),
+        T(pieces_that_are_missing_or_damaged_are_refused),
+        T(index_rows_that_lead_nowhere_are_dropped),
+        T(rows_that_would_end_the_process_later_are_refused),
+        T(a_record_lies_where_it_belongs_whatever_its_key_was),
         cmocka_unit_test(a_tar_header_reads_back),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,4 @@
-/* registry/: a restore builds the new state beside the old one, over many commits, and comes to
- * what the older way comes to. */
+/* registry/: a restore builds the new state beside the old one, over many commits. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -26,12 +25,10 @@ enum { ROWS_EACH = 7, MINUTE = 60 };
 #define SECOND ((int64_t)1000000000)
 
 static struct test_store S;
-static uint8_t rules; /* of the entries to come */
 
 static int setup(void **state)
 {
     (void)state;
-    rules = FEATURE_VERSION;
     test_store_open(&S);
     return 0;
 }
@@ -43,7 +40,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Apply the commands of @cmd, @n of them, as one entry by @rules. Returns the last result. */
+/* Apply the commands of @cmd, @n of them, as one entry. Returns the last result. */
 static struct reg_result apply(struct buf *cmd, unsigned n, int64_t passed_ns)
 {
     struct buf entry = BUF_INIT;
@@ -54,7 +51,6 @@ static struct reg_result apply(struct buf *cmd, unsigned n, int64_t passed_ns)
     buf_add_slice(&entry, buf_slice(cmd));
     reg_batch_end(&entry, n);
     assert_true(buf_ok(&entry));
-    reg_batch_set_feature_version(entry.p, rules);
     reg_batch_set_elapsed(entry.p, (uint16_t)(passed_ns / REG_STEP_NS));
     reg_apply(S.reg, ++S.raft_index, 1, buf_slice(&entry), results, 4, &got);
     reg_commit(S.reg);
@@ -273,7 +269,6 @@ static void fill_servers(struct rng *rng, unsigned steps)
                 .service = {.id = slice_str(id),
                             .name = SLICE_LIT("web"),
                             .address = slice_str(address),
-                            /* with another port it is another one only by older rules */
                             .port = origin == REG_ORIGIN_CLUSTER ? 1 : (int32_t)rng_below(rng, 2),
                             .origin = origin},
                 .checks = &c,
@@ -282,84 +277,7 @@ static void fill_servers(struct rng *rng, unsigned steps)
     }
 }
 
-static unsigned routes(void)
-{
-    struct reg_counts n;
-    reg_read_begin(S.rd);
-    reg_count(S.rd, &n);
-    bool any = reg_routes_forgotten(S.rd) > 0;
-    reg_read_end(S.rd);
-    return (unsigned)(n.kvs + n.instances) + any;
-}
-
 /* ---- tests ---- */
-
-static void compare_ways(void (*fill_store)(struct rng *rng, unsigned steps), uint64_t seeds)
-{
-    for (uint64_t seed = 1; seed <= seeds; seed++) {
-        struct pieces archive;
-        struct pieces after[2];
-        struct reg_result r[2];
-        unsigned counts[2];
-        struct rng rng;
-        for (int way = 0; way < 2; way++) {
-            test_store_close(&S);
-            test_store_open(&S);
-            rules = FEATURE_VERSION;
-            rng_seed(&rng, seed);
-            fill_store(&rng, 80);
-            save(&archive);
-            fill_store(&rng, 40);
-            /* From the next ones on checks that are put back say since when they are so. */
-            rules = way == 0 ? 2 : FEATURE_HISTORY - 1;
-            r[way] = restore(&archive, 1);
-            assert_int_equal(r[way].status, 0);
-            assert_true(r[way].changed);
-            save(&after[way]);
-            counts[way] = routes();
-            pieces_fini(&archive);
-        }
-        assert_int_equal(r[0].index, r[1].index);
-        assert_int_equal(counts[0], counts[1]);
-        assert_true(same(&after[0], &after[1]));
-        pieces_fini(&after[0]);
-        pieces_fini(&after[1]);
-    }
-}
-
-/* Such a server does not know the tables, and says so: all must. */
-static void the_past_is_refused_while_a_server_is_older(void **state)
-{
-    struct pieces archive;
-    (void)state;
-    test_put(&S, "k", "v");
-    save(&archive);
-    assert_int_equal(reg_snapshot_past(&archive.header), 0);
-    (void)snprintf(archive.header.tables[archive.header.n_tables++], STATE_NAME_MAX, "past");
-    assert_int_equal(reg_snapshot_past(&archive.header), archive.header.n_tables);
-    buf_reset(&archive.body);
-    state_header_encode(&archive.body, &archive.header);
-    rules = FEATURE_HISTORY - 1;
-    assert_int_equal(
-        command(REG_CMD_RESTORE_BEGIN, 1, archive.rows, buf_slice(&archive.body)).status,
-        E_UNSUPPORTED);
-    rules = FEATURE_VERSION;
-    assert_int_equal(restore(&archive, 1).status, 0);
-    pieces_fini(&archive);
-}
-
-static void both_ways_come_to_the_same_state(void **state)
-{
-    (void)state;
-    compare_ways(fill, 20);
-}
-
-/* Most of it is in the archive as it is now, and need not be put back. */
-static void what_servers_look_after_stays_in_both_ways(void **state)
-{
-    (void)state;
-    compare_ways(fill_servers, 200);
-}
 
 /* Appends the records of @s, of its node, and of the checks of both. */
 static void describe_instance(const struct reg_service *s, struct buf *out)
@@ -464,7 +382,7 @@ static void live_instances_are_unchanged_and_no_other_is_healthy(void **state)
     }
 }
 
-static void options_are_refused_if_unknown_or_while_a_server_is_older(void **state)
+static void unknown_options_are_refused(void **state)
 {
     (void)state;
     struct pieces archive;
@@ -473,11 +391,6 @@ static void options_are_refused_if_unknown_or_while_a_server_is_older(void **sta
     buf_put_u8(&archive.body, REG_RESTORE_OPTIONS + 1);
     const struct slice body = buf_slice(&archive.body);
     assert_int_equal(command(REG_CMD_RESTORE_BEGIN, 1, archive.rows, body).status, E_UNSUPPORTED);
-    archive.body.p[archive.body.len - 1] = REG_RESTORE_KV_ONLY;
-    begin(&archive, 2);
-    rules = FEATURE_RESTORE_MERGE - 1;
-    assert_int_equal(end(&archive, 2).status, E_UNSUPPORTED);
-    assert_int_equal(command(REG_CMD_RESTORE_BEGIN, 3, archive.rows, body).status, E_UNSUPPORTED);
     pieces_fini(&archive);
 }
 
@@ -587,38 +500,6 @@ static void what_comes_twice_counts_once(void **state)
     pieces_fini(&archive);
 }
 
-/* The older one knows nothing of the tables aside: it would stay behind with what it has. */
-static void an_older_server_that_joins_ends_it(void **state)
-{
-    (void)state;
-    struct pieces archive;
-    struct pieces after;
-    struct rng rng;
-    rng_seed(&rng, 5);
-    fill(&rng, 100);
-    save(&archive);
-    begin(&archive, 1);
-    assert_int_equal(piece(&archive, 1, 0).status, 0);
-    rules = 2;
-    assert_int_equal(piece(&archive, 1, 1).status, E_CANCELED);
-    assert_int_equal(end(&archive, 1).status, E_CANCELED);
-    rules = FEATURE_VERSION;
-    assert_int_equal(piece(&archive, 1, 1).status, E_CANCELED);
-    save(&after);
-    assert_int_equal(after.rows, archive.rows);
-    /* One that began the older way ends that way. */
-    rules = 2;
-    begin(&archive, 2);
-    assert_int_equal(piece(&archive, 2, 0).status, 0);
-    rules = FEATURE_VERSION;
-    for (unsigned i = 1; i < archive.n; i++) {
-        assert_int_equal(piece(&archive, 2, i).status, 0);
-    }
-    assert_int_equal(end(&archive, 2).status, 0);
-    pieces_fini(&archive);
-    pieces_fini(&after);
-}
-
 static void one_that_does_not_go_on_is_forgotten(void **state)
 {
     (void)state;
@@ -669,15 +550,11 @@ static void its_end_among_other_commands_is_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        T(the_past_is_refused_while_a_server_is_older),
-        T(both_ways_come_to_the_same_state),
-        T(what_servers_look_after_stays_in_both_ways),
         T(live_instances_are_unchanged_and_no_other_is_healthy),
-        T(options_are_refused_if_unknown_or_while_a_server_is_older),
+        T(unknown_options_are_refused),
         T(it_goes_on_after_a_restart),
         T(what_is_left_goes_by_the_way),
         T(what_comes_twice_counts_once),
-        T(an_older_server_that_joins_ends_it),
         T(one_that_does_not_go_on_is_forgotten),
         T(its_end_among_other_commands_is_refused),
     };

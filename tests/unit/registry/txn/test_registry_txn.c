@@ -213,10 +213,6 @@ static void its_work_is_bounded(void **state)
     }
     expect(too_much, COUNT(too_much), false,
            "9:the transaction reads or deletes too much data; split it into smaller transactions|");
-    too_much[COUNT(too_much) - 1] = (struct reg_txn_op)OP(REG_KV_GET, "none");
-    S.old_rules = true; /* servers that know no bound must come to the same */
-    expect(too_much, COUNT(too_much), false, "11:key \"none\" doesn't exist|");
-    S.old_rules = false;
     const struct reg_txn_op undone[] = {OP(REG_KV_DELETE_TREE, "x/"), OP(REG_KV_GET, "none")};
     expect(undone, COUNT(undone), false, "1:key \"none\" doesn't exist|");
     assert_true(exists("x/0"));

@@ -235,9 +235,6 @@ static void an_id_that_was_free_is_taken_from_nobody(void **state)
     EXPECT(false, "0:Permission denied: another service has registered \"service:a\"|", c);
     EXPECT(true, "service a 80|", named("a", "theirs"));
     EXPECT(true, "service b 80|service b 80|", named("b", "x"), named("b", "y")); /* its own */
-    S.old_rules = true; /* some server does not know of it yet: all decide as that one */
-    EXPECT(true, "service a 80|", named("a", "ours"));
-    S.old_rules = false;
 }
 
 static void every_cut_of_the_command_is_refused(void **state)

@@ -7,13 +7,11 @@
 
 #include <cmocka.h>
 
-#include "registry/catalog/write/legacy.h"
-#include "registry/core/state.h"
-#include "registry/feature.h"
+#include "registry/catalog/write/keys.h"
 
 /* The marks are: + raise, - drop, ~ raise or drop, ? raise if it exists, * the services of a node,
- * and . touch. A ! marks a key outside the state hash, and | follows the early keys. */
-static void expect_keys(struct watch_keys *keys, uint8_t feature_version, const char *expected)
+ * and . touch. A | follows the early keys. */
+static void expect_keys(struct watch_keys *keys, const char *expected)
 {
     static const char *const kinds[] = {[REG_W_NODES] = "nodes",
                                         [REG_W_SERVICES] = "services",
@@ -27,15 +25,12 @@ static void expect_keys(struct watch_keys *keys, uint8_t feature_version, const 
                                         [REG_W_INSTANCES] = "instances"};
     static const char marks[] = {
         [WATCH_RAISE] = '+',           [WATCH_DROP] = '-',  [WATCH_RAISE_OR_DROP] = '~',
-        [WATCH_RAISE_IF_EXISTS] = '?', [WATCH_TOUCH] = '.', [WATCH_SERVICES_OF_NODE] = '*',
-        [WATCH_NOTIFY] = '!'};
-    const struct reg store = {.feature_version = feature_version};
+        [WATCH_RAISE_IF_EXISTS] = '?', [WATCH_TOUCH] = '.', [WATCH_SERVICES_OF_NODE] = '*'};
     struct buf text = BUF_INIT;
-    legacy_adapt_keys(&store, keys);
     for (unsigned i = 0; i < keys->n; i++) {
         const struct watch_key *key = &keys->key[i];
-        if (key->effect == WATCH_NOTIFY && (key->groups & WATCH_RENAMED_INSTANCE) == 0) {
-            continue; /* no feature version has it in the hash */
+        if (key->effect == WATCH_NOTIFY) {
+            continue; /* the state hash omits it */
         }
         const char *separator = i == keys->n_early ? " | " : " ";
         buf_printf(&text, "%s%c%s", text.len > 0 ? separator : "", marks[key->effect],
@@ -61,12 +56,12 @@ static struct reg_check check_of(const char *node, const char *service, const ch
 }
 
 /* The instance of both rows belongs to the service "web". */
-static void expect_check_keys(struct check_change change, uint8_t version, const char *expected)
+static void expect_check_keys(struct check_change change, const char *expected)
 {
     struct watch_keys keys;
     change.instance_before = change.instance_after = SLICE_LIT("web");
     check_change_keys(&change, &keys);
-    expect_keys(&keys, version, expected);
+    expect_keys(&keys, expected);
 }
 
 static void test_checks(void **state)
@@ -101,9 +96,7 @@ static void test_checks(void **state)
          "+checks +node_checks:b +state:passing +service_checks:web"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        for (unsigned version = 0; version <= FEATURE_VERSION; version++) {
-            expect_check_keys(rows[i].change, (uint8_t)version, rows[i].keys);
-        }
+        expect_check_keys(rows[i].change, rows[i].keys);
     }
 }
 
@@ -113,15 +106,12 @@ static void test_a_check_of_a_renamed_instance(void **state)
     const struct reg_check before = check_of("a", "old", "passing");
     const struct reg_check after = check_of("a", "web", "passing");
     struct check_change change = {.before = &before, .after = &after};
-    expect_check_keys(
-        change, FEATURE_RENAME_NOTICE - 1,
-        "+checks +node_checks:a +state:passing +service_checks:web +service:web .agent:a");
-    expect_check_keys(change, FEATURE_CHECK_FOLLOWS_NAME - 1,
+    expect_check_keys(change,
                       "+checks +node_checks:a +state:passing +service_checks:web +service:web "
                       "+checks +node_checks:a ~state:passing ~service_checks:old ?service:old "
-                      "!service:web .agent:a");
+                      "+service:web .agent:a");
     change.cause = CHANGE_REFRESH;
-    expect_check_keys(change, FEATURE_CHECK_FOLLOWS_NAME,
+    expect_check_keys(change,
                       "+checks +node_checks:a +state:passing +service_checks:web +service:web "
                       "+checks +node_checks:a ~state:passing ~service_checks:old ?service:old "
                       "+service:web");
@@ -129,13 +119,11 @@ static void test_a_check_of_a_renamed_instance(void **state)
 
 /* ---- instances and nodes ---- */
 
-static void expect_instance_keys(struct instance_change change,
-                                 uint8_t version,
-                                 const char *expected)
+static void expect_instance_keys(struct instance_change change, const char *expected)
 {
     struct watch_keys keys;
     instance_change_keys(&change, &keys);
-    expect_keys(&keys, version, expected);
+    expect_keys(&keys, expected);
 }
 
 static void test_instances(void **state)
@@ -159,15 +147,10 @@ static void test_instances(void **state)
         {{.after = &moved, .cause = CHANGE_HANDOVER}, "+node:b .agent:b"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        for (unsigned version = 0; version <= FEATURE_VERSION; version++) {
-            expect_instance_keys(rows[i].change, (uint8_t)version, rows[i].keys);
-        }
+        expect_instance_keys(rows[i].change, rows[i].keys);
     }
     const struct instance_change move = {.before = &web, .after = &moved, .cause = CHANGE_MOVE};
-    expect_instance_keys(move, FEATURE_MOVE_NOTICE - 1,
-                         "+service:web +node:a +node:b .agent:a .agent:b");
-    expect_instance_keys(move, FEATURE_MOVE_NOTICE,
-                         "+instances +service:web +node:a +node:b .agent:a .agent:b");
+    expect_instance_keys(move, "+instances +service:web +node:a +node:b .agent:a .agent:b");
 }
 
 static void test_nodes(void **state)
@@ -184,11 +167,9 @@ static void test_nodes(void **state)
         {{.before = &node, .cause = CHANGE_REPLICA}, "+nodes -node:a *service:a"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        for (unsigned version = 0; version <= FEATURE_VERSION; version++) {
-            struct watch_keys keys;
-            node_change_keys(&rows[i].change, &keys);
-            expect_keys(&keys, (uint8_t)version, rows[i].keys);
-        }
+        struct watch_keys keys;
+        node_change_keys(&rows[i].change, &keys);
+        expect_keys(&keys, rows[i].keys);
     }
 }
 
