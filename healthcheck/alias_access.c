@@ -28,8 +28,8 @@ static const char invalid_token[] = HIDDEN
     "the token of this alias was deleted, has expired or cannot be used. Register the alias "
     "again with a valid token.";
 static const char no_token[] = HIDDEN
-    "no token is stored for this alias. Finalize any pending upgrade, and then register the "
-    "alias again with a token that can read them.";
+    "no token is stored for this alias. Register the alias again with a token that can read "
+    "them.";
 static const char unconfirmed[] = HIDDEN
     "this agent cannot confirm the token of this alias with the servers. If this lasts, see "
     "the agent's log.";

@@ -228,7 +228,7 @@ static struct check_row check_describe_row(const struct hc_check *check,
             change != CHECK_ROW_UPDATED && check_can_be_watched(check) && check_read_watch(check),
         .interval_min_ns = (uint64_t)hc->options.interval_min_ns,
         .deregister_min_ns = (uint64_t)hc->options.settings.deregister_min_ns,
-        .records_registrations = hc_store_records_registrations(hc),
+        .records_registrations = !hc_is_client_agent(hc),
     };
     if (change != CHECK_ROW_UPDATED && port != NULL) {
         row.saved_ttl_ns = port->take_remaining_ms(port, check->id) * MS_NS;
@@ -264,16 +264,13 @@ void hc_check_take_row(struct hc_check *check,
     check_send(check, event, slice_of(NULL, 0));
 }
 
-/* Returns the stamp of the process that must confirm @check, or an empty slice. An older server
- * would not forward its confirmations. Call it in a read transaction. */
+/* Returns the stamp of the process that must confirm @check, or an empty slice. Call it in a read
+ * transaction. */
 static struct slice check_read_owner(const struct hc_check *check)
 {
     struct hc *hc = check->hc;
     struct reg_service service;
-    const bool receives_confirmations =
-        hc_is_client_agent(hc) ||
-        reg_feature_version(hc->options.store) >= FEATURE_OWNER_CONFIRMATION;
-    return receives_confirmations && !check->external && check->service_id.len > 0 &&
+    return !check->external && check->service_id.len > 0 &&
                    reg_service_find(hc->reader, check->node, check->service_id, &service)
                ? reg_confirming_owner(&service)
                : slice_of(NULL, 0);

@@ -89,13 +89,6 @@ static inline bool hc_is_client_agent(const struct hc *hc)
     return hc->options.cache != NULL;
 }
 
-/* Returns true if the store records the index of each registration. */
-static inline bool hc_store_records_registrations(const struct hc *hc)
-{
-    return !hc_is_client_agent(hc) &&
-           reg_feature_version(hc->options.store) >= FEATURE_REGISTRATION_INDEX;
-}
-
 /* Returns true if this thread was stalled since the schedule's lost time was @lost_ns. */
 static inline bool hc_stalled_since(const struct hc *hc, uint64_t lost_ns)
 {

@@ -1,5 +1,4 @@
-/* A client agent records no uptime, and neither does a cluster before FEATURE_REGISTRATION_INDEX.
- * Their countdowns restart with the process. */
+/* A client agent records no uptime, so its countdowns restart with the process. */
 #include "healthcheck/countdown.h"
 
 #include <sys/param.h>
@@ -138,12 +137,10 @@ static void on_uptime_timer(struct hc_timer *timer, uint64_t now_ns)
     }
     const uint64_t step_ns =
         MIN(MAX(shortest_ns / UPTIME_STEPS, UPTIME_STEP_MIN_NS), UPTIME_STEP_MAX_NS);
-    if (hc_store_records_registrations(hc)) { /* earlier time must not count after a finalization */
-        struct hc_decision mark = {.term = reg_proposer_status(hc->options.proposer).term};
-        reg_command_uptime(&mark.command, (uint32_t)(2 * step_ns / MS_NS));
-        /* A missing mark only makes inherited countdowns longer. */
-        (void)hc_proposals_decide(&hc->proposals, &mark);
-    }
+    struct hc_decision mark = {.term = reg_proposer_status(hc->options.proposer).term};
+    reg_command_uptime(&mark.command, (uint32_t)(2 * step_ns / MS_NS));
+    /* A missing mark only makes inherited countdowns longer. */
+    (void)hc_proposals_decide(&hc->proposals, &mark);
     hc_schedule_set(&hc->loop.schedule, timer, now_ns + step_ns);
 }
 

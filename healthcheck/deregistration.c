@@ -44,11 +44,10 @@ static void on_deregistration_outcome(struct slice subject, int code, bool has_e
 static void deregistration_propose(const struct hc_check *check, uint64_t term)
 {
     struct hc *hc = check->hc;
-    struct reg_deregister command = {.node = check->node, .service_id = check->service_id};
-    if (hc_is_client_agent(hc) || hc_store_records_registrations(hc)) {
-        command.check_id = check->id;
-        command.decided_index = hc->deregistration.index;
-    }
+    const struct reg_deregister command = {.node = check->node,
+                                           .service_id = check->service_id,
+                                           .check_id = check->id,
+                                           .decided_index = hc->deregistration.index};
     struct hc_decision decision = {.term = term, .on_outcome = on_deregistration_outcome};
     reg_command_deregister(&decision.command, &command);
     buf_printf(&decision.subject, "service=%.*s check=%.*s", SLICE_ARGS(check->service_id),

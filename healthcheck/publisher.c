@@ -271,13 +271,12 @@ static void publisher_encode(const struct hc_check *check, struct buf *out)
         .modify_index = check->external ? publication->modify_index : 0,
     };
     reg_command_check_status(out, &command);
-    if (list_empty(&publication->waiters) ||
-        reg_feature_version(check->hc->options.store) < FEATURE_HISTORY) {
+    if (list_empty(&publication->waiters)) {
         return;
     }
     const struct reg_probe_req *last =
         container_of(publication->waiters.prev, struct reg_probe_req, reply.link);
-    if (last->by.server.len > 0) { /* an older server forwards no author */
+    if (last->by.server.len > 0) {
         reg_command_sign(out, &last->by);
     }
 }

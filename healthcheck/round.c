@@ -42,12 +42,6 @@ struct address_request {
     struct reg_remote_probe *req;
 };
 
-static bool round_is_supported(const struct hc *hc)
-{
-    return hc->options.peers != NULL &&
-           reg_feature_version(hc->options.store) >= FEATURE_CONFIRMED_FAILURES;
-}
-
 /* Appends the names of the other live servers, at most @max, and returns their number. */
 static unsigned peers_append(struct hc *hc, struct buf *names, unsigned max)
 {
@@ -68,7 +62,7 @@ static unsigned peers_append(struct hc *hc, struct buf *names, unsigned max)
 bool hc_round_is_possible(struct hc *hc)
 {
     struct hc_servers servers;
-    if (!round_is_supported(hc)) {
+    if (hc->options.peers == NULL) {
         return false;
     }
     hc_servers_list(hc->reader, &servers);
@@ -264,7 +258,7 @@ static int address_round_start(struct hc *hc, struct reg_remote_probe *req)
     struct slice host;
     uint16_t port;
     struct errmsg e;
-    if (!round_is_supported(hc)) {
+    if (hc->options.peers == NULL) {
         return E_UNSUPPORTED;
     }
     if (url_hostport_split(req->query, &host, &port, &e) != 0 || req->timeout_ms == 0 ||

@@ -61,8 +61,7 @@ static void saver_resume_all(struct hc *hc)
 static void saver_propose(struct saver_batch *batch)
 {
     struct hc *hc = batch->hc;
-    if (batch->n > 0 && buf_ok(&batch->entries) &&
-        reg_feature_version(hc->options.store) >= FEATURE_SAVED_TTLS) {
+    if (batch->n > 0 && buf_ok(&batch->entries)) {
         const struct reg_save_ttls command = {hc->node, buf_slice(&batch->entries)};
         struct hc_decision decision = {.term = batch->term};
         reg_command_save_ttls(&decision.command, &command);
@@ -85,7 +84,7 @@ static uint64_t saver_save_all(struct hc *hc, uint64_t term)
         }
         const uint64_t remaining_ms = check_ttl_remaining_ns(&check->state, &context) / MS_NS + 1;
         reg_save_ttls_add(&batch.entries, check->id, check->create_index, remaining_ms);
-        check->has_saved_ttl = reg_feature_version(hc->options.store) >= FEATURE_SAVED_TTLS;
+        check->has_saved_ttl = true;
         shortest_ns = MIN(shortest_ns, check->state.definition.period_ns);
         if (++batch.n == REG_SAVED_TTLS_MAX) {
             saver_propose(&batch);

@@ -26,7 +26,7 @@ struct check_row {
     uint64_t interval_min_ns;
     uint64_t deregister_min_ns;
     uint64_t saved_ttl_ns;      /* the rest of a TTL from before a client agent's start, or 0 */
-    bool records_registrations; /* the store has FEATURE_REGISTRATION_INDEX */
+    bool records_registrations; /* the store is a server's */
     uint64_t registered_index;  /* of the instance's last registration; 0: not read */
 };
 
