@@ -286,19 +286,18 @@ void dns_respond_forwarded(struct dns_responder *responder,
         out->failed = true; /* unreachable: the query was parsed before */
         return;
     }
-    const uint8_t version = reg_reader_feature_version(responder->rd);
     const struct respond_trailer received = respond_read_trailer(request, &query);
     buf_add(out, request->msg, query.len);
     if (settings != NULL && received.settings.len > 0) {
         buf_add_slice(settings, received.settings);
-    } else if (settings != NULL && version >= FEATURE_CALLER_SETTINGS) {
+    } else if (settings != NULL) {
         dns_caller_settings_encode(settings, &responder->zone, &query);
-    } else if (version >= FEATURE_CALLER_SETTINGS) {
+    } else {
         respond_put_own_settings(responder, &query, out);
     }
     if (request->tunnel != NULL) {
         buf_add_slice(out, received.zone);
-    } else if (version >= FEATURE_FORWARDED_ZONE) {
+    } else {
         respond_set_zone(responder, &query, request->from);
         buf_add_slice(out, ZONE_MARK);
         buf_add_slice(out, responder->ask.caller_zone);

@@ -2,8 +2,7 @@
  *
  *     the query | u8 translates | token | definition | settings | u16 length of these fields
  *
- * The settings are optional, and earlier releases ignore them.
- * The response is a plain DNS message. Both functions are pure. */
+ * The settings are optional. The response is a plain DNS message. Both functions are pure. */
 #ifndef DNS_FORWARD_WAN_QUERY_H_
 #define DNS_FORWARD_WAN_QUERY_H_
 
