@@ -394,7 +394,7 @@ static void monitor_save(struct address_monitor *monitor)
     pthread_mutex_unlock(&monitor->lock);
     const bool is_loopback =
         strncmp(status.address, "127.", 4) == 0 || strcmp(status.address, "::1") == 0;
-    if (is_seen && !is_loopback && monitor->options.may_save(monitor->options.arg)) {
+    if (is_seen && !is_loopback) {
         address_record_save(&monitor->record, status.address, had_carrier);
     }
 }

@@ -32,9 +32,6 @@ struct address_monitor_options {
     const struct config *config; /* borrowed until address_monitor_free() */
     const char *address;         /* the address that @config selected at the start */
     const char *directory;       /* the data directory; see address_record.h */
-    /* Returns true if the cluster's feature version allows the file. The monitor's thread calls it.
-     */
-    bool (*may_save)(void *arg);
     /* Reports a new state or address, on the monitor's thread or in address_monitor_start(). */
     void (*on_change)(void *arg, const struct address_status *status, bool is_replaced);
     void *arg;

@@ -46,19 +46,12 @@ static void daemon_on_address_change(void *arg,
     }
 }
 
-static bool daemon_may_save_address(void *arg)
-{
-    const struct daemon *d = arg;
-    return reg_feature_version(d->store) >= FEATURE_ADDRESS_LOSS;
-}
-
 int daemon_create_address_monitor(struct daemon *d, struct errmsg *e)
 {
     d->address =
         address_monitor_new(&(struct address_monitor_options){.config = d->config,
                                                               .address = d->id->address,
                                                               .directory = d->dir->path,
-                                                              .may_save = daemon_may_save_address,
                                                               .on_change = daemon_on_address_change,
                                                               .arg = d});
     return d->address != NULL ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));

@@ -167,9 +167,6 @@ static int register_write(struct register_job *job,
     for (unsigned i = 0; i < job->command.n_checks; i++) {
         register_complete_check(dir, &job->checks[i]);
     }
-    if (!target->named_ports) {
-        job->command.service.ports = slice_of(NULL, 0);
-    }
     job->command.checks = job->checks;
     struct reg_service *service = &job->command.service;
     struct reg_service stored;

@@ -13,7 +13,6 @@ struct consul_target {
     struct reg_reader *reader;
     struct reg_proposer *proposer;
     bool scripts;     /* enable_script_checks */
-    bool named_ports; /* all servers can read them */
     bool keep_tokens; /* a client agent needs the token of each registration */
 };
 

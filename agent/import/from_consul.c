@@ -341,12 +341,10 @@ void from_consul_step(struct from_consul *import,
         return;
     }
     const struct config *config = import->config;
-    struct consul_target target = {
-        .node = slice_str(config->node_name),
-        .proposer = proposer,
-        .scripts = config->checks.scripts_remote,
-        .named_ports = !config->server || reg_feature_version(store) >= FEATURE_NAMED_PORTS,
-        .keep_tokens = !config->server};
+    struct consul_target target = {.node = slice_str(config->node_name),
+                                   .proposer = proposer,
+                                   .scripts = config->checks.scripts_remote,
+                                   .keep_tokens = !config->server};
     struct errmsg e = {"cannot open a store reader"};
     int rc = reg_reader_open(store, NULL, NULL, &target.reader);
     if (rc == 0) {

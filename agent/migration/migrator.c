@@ -31,10 +31,7 @@ int migrator_propose(struct migrator *m, struct buf *command, struct errmsg *e)
 {
     struct leader_proposer leader;
     leader_proposer_init(&leader, m->options.proposer, m->term);
-    const int rc =
-        reg_feature_version(m->options.store) >= FEATURE_MIGRATION
-            ? propose_and_wait(&leader.proposer, command, NULL, e)
-            : err_set(e, E_UNSUPPORTED, "a server with an older version has joined; upgrade it");
+    const int rc = propose_and_wait(&leader.proposer, command, NULL, e);
     buf_fini(command);
     return rc;
 }
@@ -44,9 +41,8 @@ int migrator_confirm_leadership(struct migrator *m, struct errmsg *e)
     struct reg_migration_op op = {.verb = MIGRATION_REPORT, .report = m->report};
     struct buf command = BUF_INIT;
     op.report.error = slice_str(m->error.text);
-    const bool is_extended = reg_feature_version(m->options.store) >= FEATURE_CONSUL_TOPOLOGY;
-    op.report.topology = is_extended ? buf_slice(&m->topology) : slice_of(NULL, 0);
-    op.report.omitted = slice_str(is_extended ? m->omitted.text : "");
+    op.report.topology = buf_slice(&m->topology);
+    op.report.omitted = slice_str(m->omitted.text);
     reg_command_migration(&command, &op);
     m->reported_ms = clock_mono_ms();
     return migrator_propose(m, &command, e);
@@ -98,8 +94,7 @@ bool migrator_command_is_over(const struct migrator *m)
 
 bool migrator_is_replica(const struct migrator *m)
 {
-    if (m->options.primary_datacenter == NULL || m->options.acl == NULL ||
-        reg_feature_version(m->options.store) < FEATURE_FOLLOWING_REPLICA) {
+    if (m->options.primary_datacenter == NULL || m->options.acl == NULL) {
         return false;
     }
     reg_read_begin(m->reader);

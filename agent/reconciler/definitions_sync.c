@@ -22,7 +22,6 @@ struct sync {
     int first_rc;
     struct errmsg first_error;
     unsigned failures;
-    bool ports; /* all servers can read those that have names */
     bool client_agent;
 };
 
@@ -65,11 +64,9 @@ static struct slice sync_token(const struct sync *s, const struct definition *d)
     return s->client_agent ? definition_token(d) : slice_of(NULL, 0);
 }
 
-/* As all servers can read it: the ports follow when the last one is updated. */
 static struct reg_service sync_service(const struct sync *s, const struct definition *d)
 {
     struct reg_service service = d->service;
-    service.ports = s->ports ? service.ports : slice_of(NULL, 0);
     if (s->client_agent) {
         service.token = sync_token(s, d); /* so that a new token is a change */
     }
@@ -229,7 +226,6 @@ int definitions_sync(const struct config *c,
                      .proposer = proposer,
                      .e = &(struct errmsg){""},
                      .written = written != NULL ? written : none_written,
-                     .ports = !c->server || reg_feature_version(store) >= FEATURE_NAMED_PORTS,
                      .client_agent = !c->server};
     int rc = reg_reader_open(store, NULL, NULL, &s.reader);
     if (rc != 0) {

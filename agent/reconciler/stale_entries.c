@@ -53,8 +53,7 @@ static bool may_decide(struct stale_entries *s)
     for (size_t i = 0; !continuous && i < s->table.count; i++) {
         s->table.entries[i].timers.silent_since_ms = 0;
     }
-    return continuous && status.leads && !worker_is_stopping(&s->worker) &&
-           reg_feature_version(s->options.store) >= FEATURE_SUPERSEDED_INSTANCES;
+    return continuous && status.leads && !worker_is_stopping(&s->worker);
 }
 
 static void load_if_changed(struct stale_entries *s)

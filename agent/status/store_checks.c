@@ -6,7 +6,6 @@
 #include <stdio.h>
 
 #include "api/gateways/reports/gateway_record.h"
-#include "api/gateways/split_agents.h"
 #include "api/gateways/split_state.h"
 #include "api/kubernetes/sync_report.h"
 #include "api/snapshot/agent_report.h"
@@ -222,35 +221,6 @@ static void status_check_split(void *arg, struct slice service, const struct reg
     buf_fini(&text);
 }
 
-static void status_note_lookup_split(void *arg, struct slice service, const struct reg_kv *entry)
-{
-    struct route_split split;
-    (void)service;
-    *(bool *)arg |= route_split_parse(entry->value, &split, NULL) == 0 && split.for_lookups;
-}
-
-static void status_report_outdated_agent(void *arg, const struct reg_member *agent)
-{
-    (void)arg;
-    problem_report(FROM_STORE, CONDITION_SPLIT_IGNORED, agent->name,
-                   "Lookups at the client agent %.*s ignore traffic splits, because its release is "
-                   "older than 0.4.0",
-                   SLICE_ARGS(agent->name));
-}
-
-static void status_check_split_agents(struct reg_reader *reader)
-{
-    bool has_split = false;
-    if (reg_reader_feature_version(reader) >= FEATURE_SPLIT_LOOKUPS) {
-        route_splits_each(reader, status_note_lookup_split, &has_split);
-    }
-    if (has_split) {
-        (void)split_agents_each_outdated(reader, PROBLEMS_PER_CONDITION + 1,
-                                         status_report_outdated_agent,
-                                         NULL); /* the count is not needed */
-    }
-}
-
 /* ---- other systems ---- */
 
 static void status_check_sync(void *arg, const struct sync_report *sync)
@@ -350,7 +320,6 @@ void status_check_store(const struct status_options *options,
     status_check_gateways(reader, imports);
     status_check_routes(reader, imports);
     route_splits_each(reader, status_check_split, &(struct split_check){reader, imports});
-    status_check_split_agents(reader);
     const struct sync_view syncs = sync_view_of_reader(reader, options->proposer);
     (void)sync_reports_each(&syncs, status_check_sync, NULL); /* nothing is hidden */
     snapshot_agent_reports_each(reader, status_check_snapshot_agent, reader);
