@@ -17,8 +17,7 @@ int acl_binding_check(struct api_req *r, const struct reg_acl *binding, struct e
 
 /* Clients may write the names in Config in any case of letters, and expect to read what they wrote.
  * So they are stored as they came and, if that differs, also in Consul's spelling, which is the one
- * that counts, for older servers, too. 0, or E_INVAL with @e: one is there twice with two values.
- */
+ * that counts. 0, or E_INVAL with @e: one is there twice with two values. */
 int acl_method_take_config(const struct decode_memory *m, struct reg_acl *method, struct errmsg *e);
 /* Replaces ServiceAccountJWT in the Config of @method with ACL_HIDDEN. */
 void acl_method_hide_jwt(struct api_req *r, struct reg_acl *method);

@@ -1,5 +1,4 @@
-/* Consul reads `Policy = "READ"`, and older servers here do not. So what is stored is spelt as they
- * know it.
+/* Consul reads `Policy = "READ"`, and the rules are stored in the spelling `policy = "read"`.
  *
  * A word counts by its neighbours: in `key "READ" { Policy = "READ" }` the first one is a name, as
  * no sign stands before it, and `"Policy": {` is one, too, as no text follows it. */

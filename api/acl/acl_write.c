@@ -116,7 +116,7 @@ static bool acl_write_apply_condition(struct api_req *r, struct reg_acl_op *op)
         api_reply_error(r, 409, REG_ACL_CONFLICT);
         return false;
     }
-    op->reset = reg_feature_version(r->server->store) >= FEATURE_ACL_CAS ? stored.modify_index : 0;
+    op->reset = stored.modify_index;
     return true;
 }
 

@@ -19,8 +19,7 @@ enum {
 
 bool identity_is_unique(const struct api_req *r, const struct reg_service *s)
 {
-    return r->server->settings.unique_service_ids && s->origin == REG_ORIGIN_CLUSTER &&
-           reg_feature_version(r->server->store) >= FEATURE_SUPERSEDED_INSTANCES;
+    return r->server->settings.unique_service_ids && s->origin == REG_ORIGIN_CLUSTER;
 }
 
 struct replacement {

@@ -243,12 +243,8 @@ static bool maintenance_propose(struct api_req *r,
         maintenance_enable(r, maintenance->kind, target, check_id);
     } else {
         /* An operator can replace the drain before this command is applied. */
-        const bool has_condition = r->server->client != NULL ||
-                                   reg_feature_version(r->server->store) >= FEATURE_DRAIN_YIELDS;
         const struct reg_deregister command = {
-            .node = target->node,
-            .check_id = check_id,
-            .only_drain = maintenance->is_drain && has_condition};
+            .node = target->node, .check_id = check_id, .only_drain = maintenance->is_drain};
         api_log_as(r, "Left maintenance mode", "check", check_id);
         handler_deregister(r, &command, on_maintenance_changed);
     }

@@ -81,9 +81,7 @@ static void confirmation_send_all(struct api_req *r,
 void agent_confirm_owner(struct api_req *r)
 {
     const struct slice stamp = api_value(r, "owner");
-    if (stamp.len == 0 || r->server->prober == NULL ||
-        (r->server->client == NULL &&
-         reg_feature_version(r->server->store) < FEATURE_OWNER_CONFIRMATION)) {
+    if (stamp.len == 0 || r->server->prober == NULL) {
         return;
     }
     const struct resolver_caller caller = ownership_caller(r);

@@ -4,14 +4,6 @@
 
 #include "api/endpoints/ownership.h"
 
-/* Returns true if @service may get a suffix. That requires a request from its own host, and servers
- * that all can resolve such IDs. */
-static bool shared_ids_apply_to(struct api_req *r, const struct reg_service *service)
-{
-    return reg_feature_version(r->server->store) >= FEATURE_OWNERSHIP &&
-           ownership_is_at_client(r, service);
-}
-
 static bool shared_ids_is_readable(const struct api_req *r, const struct reg_service *service)
 {
     return acl_may(r->acl, ACL_SERVICE, service->name, ACL_READ);
@@ -107,7 +99,7 @@ struct slice shared_ids_added_check_id(struct api_req *r,
                                        const struct reg_service *service,
                                        struct slice id)
 {
-    if (!shared_ids_apply_to(r, service)) {
+    if (!ownership_is_at_client(r, service)) {
         return id;
     }
     const struct check_owner owner = {
@@ -186,7 +178,7 @@ static void shared_ids_warn(struct api_req *r,
 
 void shared_ids_assign(struct api_req *r, struct reg_register *command, struct advice *advice)
 {
-    if (shared_ids_apply_to(r, &command->service)) {
+    if (ownership_is_at_client(r, &command->service)) {
         const struct slice client = api_client(r);
         shared_ids_assign_service(r, command, client, advice);
         shared_ids_assign_checks(r, command, client);

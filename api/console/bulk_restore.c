@@ -253,8 +253,7 @@ static void plan_deletion(struct restore *p, struct reg_changelog *log, struct r
     if (is_registered(p, &s)) {
         return;
     }
-    if (deregistration_is_final(bulk->server->store, p->history, log, change) ||
-        has_other_agent(p, &s)) {
+    if (deregistration_is_final(p->history, log, change) || has_other_agent(p, &s)) {
         /* The servers never had the definitions of its checks. */
         stepped_write_refuse(&bulk->write, 409,
                              "The instance %.*s cannot be restored here: register it again with "

@@ -258,7 +258,7 @@ static unsigned put_server_names(struct api_req *r, struct json *j, const char *
 }
 
 /* Returns true if a client agent may serve lookups that no server counts. A failed agent can be
- * running behind a partition, and an older server ignores the reports. */
+ * running behind a partition. */
 static bool lacks_agent_lookups(const struct api_req *r, const struct demand_view *view)
 {
     uint32_t all = 0;
@@ -266,21 +266,7 @@ static bool lacks_agent_lookups(const struct api_req *r, const struct demand_vie
     if (r->server->members != NULL) {
         r->server->members->count(r->server->members, &all, &failed);
     }
-    return (view->gaps & LOOKUP_GAP_OLD_AGENTS) != 0 || failed > 0 ||
-           (all > 0 && reg_feature_version(r->server->store) < FEATURE_AGENT_LOOKUPS);
-}
-
-/* A server of an earlier release names a proxy's host as the consumer. */
-static bool has_server_without_callers(struct api_req *r)
-{
-    const struct reg_cluster_view *view = handler_cluster(r);
-    for (const struct reg_server *s = view->servers; s < view->servers + view->n; s++) {
-        if (s->status == REG_SERVER_ALIVE && s->feature_version != 0 &&
-            s->feature_version < FEATURE_UNKNOWN_CALLERS) {
-            return true;
-        }
-    }
-    return false;
+    return (view->gaps & LOOKUP_GAP_OLD_AGENTS) != 0 || failed > 0;
 }
 
 void consumers_put_scope(struct api_req *r, struct json *j)
@@ -296,8 +282,7 @@ void dependencies_put_scope(struct api_req *r, struct json *j, struct slice serv
     const unsigned missing = put_server_names(r, j, "Missing", false);
     const bool truncated = view != NULL && (view->gaps & LOOKUP_GAP_TRUNCATED) != 0;
     const bool lacks_agents = view != NULL && lacks_agent_lookups(r, view);
-    const bool has_unidentified =
-        service.len > 0 && (unidentified_put(r, j, service) > 0 || has_server_without_callers(r));
+    const bool has_unidentified = service.len > 0 && unidentified_put(r, j, service) > 0;
     json_emit(j, "AgentsMissing:?,Complete:?,Truncated:?,Updated:?}", J_BOOL(lacks_agents),
               J_BOOL(view != NULL && view->merged && missing == 0 && !truncated && !lacks_agents &&
                      !has_unidentified),

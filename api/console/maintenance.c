@@ -40,11 +40,6 @@ enum {
     INSTANCE_IDS = REG_MAINTENANCE_SLOTS + 1, /* the slots, and the maintenance of its host */
 };
 
-static bool has_periods(const struct api_req *r)
-{
-    return reg_feature_version(r->server->store) >= FEATURE_MAINTENANCE_PERIODS;
-}
-
 static bool matches_period(const struct bulk *bulk, const struct reg_check *check)
 {
     return bulk->in.period.len == 0 || slice_is(bulk->in.period, "all") ||
@@ -69,13 +64,9 @@ static bool period_ends_before(const struct api_req *r,
 static void plan_check(struct api_req *r, const struct reg_check *check, bool counted)
 {
     struct bulk *bulk = bulk_of(r);
-    const bool may_replace = bulk->in.undo && !has_periods(r);
-    struct reg_txn_op op = {
-        .kind = REG_TXN_CHECK, .verb = may_replace ? REG_TXN_CAS : REG_TXN_SET, .check = *check};
+    struct reg_txn_op op = {.kind = REG_TXN_CHECK, .verb = REG_TXN_SET, .check = *check};
     op.check.modify_index = bulk_replaced_check(bulk, r->reader, check);
-    if (op.check.modify_index == 0 || has_periods(r)) {
-        bulk->write.growth += (int64_t)check->notes.len;
-    }
+    bulk->write.growth += (int64_t)check->notes.len;
     write_plan_add(&bulk->write.plan, &op, 1, counted);
 }
 
@@ -103,7 +94,7 @@ static void require_slot(struct api_req *r, const struct reg_check *added)
 static bool plan_enable(struct api_req *r, const struct reg_service *s, bool visible)
 {
     struct bulk *bulk = bulk_of(r);
-    if (bulk->n_matched == 0 && has_periods(r) && bulk->in.period.len == 0) {
+    if (bulk->n_matched == 0 && bulk->in.period.len == 0) {
         uint32_t random;
         rand_bytes(&random, sizeof random);
         bulk->started_period = slice_str(handler_printf(
@@ -113,7 +104,7 @@ static bool plan_enable(struct api_req *r, const struct reg_service *s, bool vis
     reg_maintenance_define(definition, bulk->until_ns, bulk->deadline, bulk->started_period);
     const struct slice id = reg_maintenance_id(api_buf(r), s->id, 0);
     struct reg_check old;
-    /* Until an upgrade is finalized an instance has one check, which keeps the later end. */
+    /* The agent API's period has one check, which keeps the later end. */
     const bool replaces =
         bulk->started_period.len == 0 && reg_check_find(r->reader, s->node, id, &old);
     if (replaces && slice_eq(old.service_id, s->id) && reg_is_operator_maintenance(&old) &&
@@ -122,8 +113,7 @@ static bool plan_enable(struct api_req *r, const struct reg_service *s, bool vis
         return true;
     }
     /* A client agent that has ended its drain would remove a check that it owns. */
-    const bool takes_over = replaces && reg_is_drain(&old) &&
-                            reg_feature_version(r->server->store) >= FEATURE_DRAIN_YIELDS;
+    const bool takes_over = replaces && reg_is_drain(&old);
     const bool by_agent = reg_node_is_client_agent(r->reader, s->node)
                               ? replaces && !takes_over && reg_origin_is_agent(old.origin)
                               : reg_origin_is_agent(s->origin);
@@ -243,7 +233,7 @@ static bool plan_resume(struct api_req *r, const struct reg_service *s, bool vis
     }
     bool resumes = false;
     for (unsigned i = 0; i < INSTANCE_IDS; i++) {
-        if (found[i] == 0 || (found[i] != undone && (has_periods(r) || !since_is_index(bulk)))) {
+        if (found[i] == 0 || found[i] != undone) {
             continue;
         }
         struct reg_change change;
@@ -274,9 +264,6 @@ static enum match match_of(const struct api_req *r, const struct reg_check *chec
     }
     if (bulk->in.period.len > 0) {
         return MATCH_ANY;
-    }
-    if (!has_periods(r)) {
-        return check->create_index > bulk->since_index ? MATCH_ANY : MATCH_NONE;
     }
     const struct slice period = reg_maintenance_period(check);
     const struct slice digits = slice_digits(period);
@@ -349,7 +336,7 @@ static bool plan_disable(struct api_req *r, const struct reg_service *s, bool vi
         if (match_of(r, &op.check) != ended) {
             continue;
         }
-        if (has_periods(r) && n < INSTANCE_IDS) {
+        if (n < INSTANCE_IDS) {
             group[n++] = reg_maintenance_end_op(&op.check);
         } else {
             op.check.notes = slice_of(NULL, 0); /* it can be long, and a deletion ignores it */
@@ -488,23 +475,21 @@ static void plan_node_maintenance(struct api_req *r, struct slice node)
 {
     struct bulk *bulk = bulk_of(r);
     const struct slice id = SLICE_LIT("_node_maintenance");
-    struct reg_txn_op old = {.kind = REG_TXN_CHECK, .verb = REG_TXN_DELETE};
-    const bool exists = reg_check_find(r->reader, node, id, &old.check);
-    if (exists && old.check.service_id.len > 0) {
-        stepped_write_require(&bulk->write, ACL_SERVICE, old.check.service_name);
+    struct reg_check old;
+    const bool exists = reg_check_find(r->reader, node, id, &old);
+    if (exists && old.service_id.len > 0) {
+        stepped_write_require(&bulk->write, ACL_SERVICE, old.service_name);
     }
     if (!bulk->in.enable) {
-        if (exists && has_periods(r)) {
-            const struct reg_txn_op end = reg_maintenance_end_op(&old.check);
+        if (exists) {
+            const struct reg_txn_op end = reg_maintenance_end_op(&old);
             write_plan_add(&bulk->write.plan, &end, 1, true);
-        } else if (exists) {
-            bulk_plan_delete(r, &old, true);
         }
         return;
     }
     warn_of_cluster_owned(r, node);
-    if (exists && old.check.service_id.len == 0 && slice_is(old.check.status, "critical") &&
-        reg_maintenance_until(&old.check) == 0) {
+    if (exists && old.service_id.len == 0 && slice_is(old.status, "critical") &&
+        reg_maintenance_until(&old) == 0) {
         return;
     }
     const struct reg_check check = {
@@ -644,10 +629,7 @@ void maintenance_put(struct api_req *r)
         bulk_preview(r, maintenance_effect);
     } else if (bulk->in.enable && bulk->until_ns != 0 && bulk->until_ns <= bulk->now.wall_ns) {
         api_reply_error(r, 400, "Invalid Until: the time is in the past");
-    } else if (bulk->until_ns != 0 && reg_feature_version(r->server->store) < FEATURE_HISTORY) {
-        api_reply_error(r, 503, "Until is unavailable until all servers are upgraded");
-    } else if (bulk->in.enable && bulk->until_ns != 0 &&
-               reg_feature_version(r->server->store) >= FEATURE_LOG_AGES) {
+    } else if (bulk->in.enable && bulk->until_ns != 0) {
         start_timed_period(r);
     } else {
         api_await_fresh(r, false, change_maintenance);

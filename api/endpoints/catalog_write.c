@@ -147,8 +147,7 @@ struct deletion {
 
 static void propose_deletion(struct api_req *r);
 
-/* A transaction of one deletion fails if it exceeds its scope, or is too large for an
- * older server. */
+/* A transaction of one deletion fails if it exceeds its scope. */
 static void on_deleted(struct api_req *r, int status, const struct reg_result *result)
 {
     struct deletion *d = r->user;

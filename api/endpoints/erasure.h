@@ -1,7 +1,7 @@
 /* Reports how far the servers have erased purged data from their files (raft/erasure.h).
  *
- * An erasure is identified by the registry index of its purge. The index 0 stands for a purge that
- * started no erasure, because a server of an older release is a member. It is never complete. */
+ * An erasure is identified by the registry index of its purge. No purge has the index 0, so that
+ * erasure is never complete. */
 #ifndef API_ENDPOINTS_ERASURE_H_
 #define API_ENDPOINTS_ERASURE_H_
 

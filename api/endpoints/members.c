@@ -87,7 +87,6 @@ struct member_list {
     const struct reg_cluster_view *view;
     const struct filter *filter; /* may be NULL */
     bool wan;
-    bool hides_releases; /* of client agents, because they may be outdated */
     struct buf *text; /* reused for each client agent */
     struct buf *tags;
     struct json *json;
@@ -180,7 +179,7 @@ static struct reg_list members_client_tags(struct member_list *list, const struc
         reg_list_add(&lb, buf_slice(list->text));
     }
     add_tag(&lb, "role", "node");
-    if (agent->settings.release.len > 0 && !list->hides_releases) {
+    if (agent->settings.release.len > 0) {
         reg_list_add(&lb, SLICE_LIT("rollcall"));
         reg_list_add(&lb, agent->settings.release);
     }
@@ -306,7 +305,6 @@ void agent_members(struct api_req *r)
                                  .wan = is_wan,
                                  .text = api_buf(r),
                                  .tags = api_buf(r)};
-    list->hides_releases = !reg_member_releases_are_known(list->view);
     r->user = list;
     api_reply_render(r, members_render);
 }

@@ -539,10 +539,7 @@ static bool take_token(struct api_req *r, struct reg_prepared *q)
     if (r->acl != NULL && api_find_token(r, q->token, &who) == 0) {
         prepared_token_from_hash(slice_of((const char *)who->hash, sizeof who->hash), sealed);
         (void)prepared_token_seal(r->server->acl, q->id, q->token, sealed); /* else only the hash */
-        q->token =
-            reg_feature_version(r->server->store) >= FEATURE_QUERY_TOKEN_HASH && buf_ok(sealed)
-                ? buf_slice(sealed)
-                : api_copy(r, slice_str(who->accessor));
+        q->token = buf_ok(sealed) ? buf_slice(sealed) : api_copy(r, slice_str(who->accessor));
         acl_who_unref(who);
     } else if (prepared_token_seal(r->server->acl, q->id, q->token, sealed)) {
         q->token = buf_slice(sealed);

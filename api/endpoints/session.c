@@ -205,7 +205,6 @@ static bool has_only_cluster_owned_checks(struct api_req *r, const struct reg_se
 static bool belongs_to_cluster(struct api_req *r, const struct reg_session *s)
 {
     return s->ttl_ns > 0 && r->server->cluster_owned && r->agent_node.len == 0 &&
-           reg_feature_version(r->server->store) >= FEATURE_CLUSTER_SESSIONS &&
            is_remote_client(r) &&
            (slice_ieq(s->node, handler_node(r)) || ownership_is_server_node(r, s->node)) &&
            has_only_cluster_owned_checks(r, s);
@@ -332,12 +331,7 @@ void session_create(struct api_req *r)
     creation->session.id = slice_of(id, UUID_LEN);
     creation->n_moves = 0;
     r->user = creation;
-    if (creation->session.ttl_ns > 0 &&
-        reg_feature_version(r->server->store) < FEATURE_CLUSTER_SESSIONS) {
-        api_await_fresh(r, false, create); /* a new server may not know the feature version yet */
-    } else {
-        create(r);
-    }
+    create(r);
 }
 
 static void on_destroyed(struct api_req *r, int status, const struct reg_result *result)

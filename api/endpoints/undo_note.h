@@ -1,7 +1,7 @@
 /* The mark of an undo in history.
  *
  * An undo stores the note "undo", or "undo: TEXT" if the request has the note TEXT. A note needs no
- * new field in the log or in history, and servers of earlier releases show it too. */
+ * new field in the log or in history. */
 #ifndef API_ENDPOINTS_UNDO_NOTE_H_
 #define API_ENDPOINTS_UNDO_NOTE_H_
 

@@ -114,7 +114,7 @@ static unsigned find_instances(struct api_req *r,
         found.cause = deregistration_cause(r->reader, log, &c.by, s);
         found.suggests_undo = found.cause == DEREGISTERED_BY_OPERATOR &&
                               !deregistered_is_synced(s) &&
-                              !deregistration_is_final(r->server->store, r->reader, log, &c);
+                              !deregistration_is_final(r->reader, log, &c);
         buf_add(list, &found, sizeof found);
         n = (unsigned)(list->len / sizeof found);
     }

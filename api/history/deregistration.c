@@ -66,8 +66,7 @@ bool deregistration_is_move(struct reg_reader *rd,
            reg_handover_find(rd, s, other);
 }
 
-bool deregistration_is_final(struct reg *store,
-                             struct reg_reader *rd,
+bool deregistration_is_final(struct reg_reader *rd,
                              struct reg_changelog *log,
                              const struct reg_change *change)
 {
@@ -77,10 +76,8 @@ bool deregistration_is_final(struct reg *store,
     reg_changelog_read_before(log);
     return reg_origin_is_agent(s->origin) && reg_node_find(rd, s->node, &node) &&
            reg_member_read(rd, &node, &agent) &&
-           (reg_feature_version(store) < FEATURE_AGENT_REMOVALS ||
-            agent.settings.feature_version < FEATURE_AGENT_REMOVALS ||
-            reg_age(rd, change->index, change->ms * 1000000, clock_wall_ns()).max_ms >=
-                REG_AGENT_UNDO_MS);
+           reg_age(rd, change->index, change->ms * 1000000, clock_wall_ns()).max_ms >=
+               REG_AGENT_UNDO_MS;
 }
 
 enum deregistration_cause deregistration_cause(struct reg_reader *rd,

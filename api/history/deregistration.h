@@ -28,8 +28,7 @@ enum deregistration_cause deregistration_cause(struct reg_reader *rd,
 
 /* Returns true if the current @change of @log deregistered an instance whose client agent has not
  * kept its definition for an undo. Afterward, @rd shows the state before that change. */
-bool deregistration_is_final(struct reg *store,
-                             struct reg_reader *rd,
+bool deregistration_is_final(struct reg_reader *rd,
                              struct reg_changelog *log,
                              const struct reg_change *change);
 

@@ -13,7 +13,7 @@
 
 struct purge_request {
     struct reg_purge purge;
-    uint64_t index;  /* of the command that started the erasure; 0: none did */
+    uint64_t index;  /* of the command that started the erasure */
     bool key_exists; /* after the purge */
 };
 
@@ -82,8 +82,7 @@ static void propose_next(struct api_req *r)
     struct purge_request *request = r->user;
     const bool is_token = request->purge.is_token;
     reg_read_begin(r->reader);
-    const int rc =
-        reg_purge_next(r->reader, &request->purge, reg_feature_version(r->server->store));
+    const int rc = reg_purge_next(r->reader, &request->purge);
     request->key_exists = purged_key_exists(r, &request->purge);
     reg_read_end(r->reader);
     if (rc == 0) {
@@ -104,7 +103,7 @@ static void propose_next(struct api_req *r)
                         "Try again in a few seconds");
     } else if (!is_token) {
         reply_for_key(r, request);
-    } else if (request->index != 0 && r->server->cluster != NULL) {
+    } else if (r->server->cluster != NULL) {
         const struct reg_cluster_req wait = {.op = REG_CLUSTER_AWAIT_ERASURE,
                                              .index = request->index};
         api_cluster(r, &wait, reply_for_token);
@@ -116,8 +115,7 @@ static void propose_next(struct api_req *r)
 static void start_purge(struct api_req *r, bool is_token)
 {
     const bool is_prefix = !is_token && api_flag(r, "recurse");
-    if (reg_feature_version(r->server->store) <
-        (is_prefix ? FEATURE_KEPT_HISTORY : FEATURE_HISTORY)) {
+    if (is_prefix && reg_feature_version(r->server->store) < FEATURE_KEPT_HISTORY) {
         api_reply_error(r, 503, "Purging history is unavailable until all servers are upgraded");
         return;
     }

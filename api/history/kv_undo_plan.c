@@ -79,7 +79,6 @@ static bool block_unmet_split(const struct comparison *c, const struct reg_kv *t
     struct slice service;
     struct route_split split;
     if (!route_split_is_key(target->key, &service) ||
-        reg_reader_feature_version(c->now) < FEATURE_ROUTE_SPLITS ||
         !split_parse_effective(c->now, target->value, &split)) {
         return false;
     }

@@ -68,7 +68,7 @@ static const char *sync_failure(const struct sync_view *view,
     const bool has_history = view->timeout_index != 0;
     const bool lock_is_recent = has_history && lock->modify_index > view->timeout_index;
 
-    /* Release 0.2.0 sends a transaction only for a change. */
+    /* A run with -once sends no heartbeats. */
     const bool sends_heartbeats =
         status == NULL || json_is_true(json_object_get(status, "Heartbeat"));
     if (!sends_heartbeats && (is_held || lock_is_recent)) {
@@ -105,7 +105,7 @@ static json_t *sync_status_parse(struct slice value)
     return status;
 }
 
-/* A sync of release 0.2.0 neither renews nor deletes the check of -expire-after. */
+/* Returns true if the check of -expire-after is critical. */
 static bool sync_has_expired(const struct sync_view *view, struct slice cluster)
 {
     char node[sizeof KUBE_NODE_PREFIX + KUBE_CLUSTER_NAME_MAX];

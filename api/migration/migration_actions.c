@@ -228,10 +228,6 @@ static void action_propose(struct api_req *r)
     struct action *a = r->user;
     struct reg_migration_op op = {.verb = MIGRATION_SET};
     struct buf *command = api_buf(r);
-    if (reg_feature_version(r->server->store) < FEATURE_MIGRATION) {
-        api_reply_error(r, 409, "The cluster cannot follow Consul yet: " FEATURE_HINT);
-        return;
-    }
     reg_read_begin(r->reader);
     const struct acl *filter = reg_read_as(r->reader, NULL);
     reg_migration_get(r->reader, &op.state);

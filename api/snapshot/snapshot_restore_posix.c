@@ -5,8 +5,7 @@
  * go between. The new state grows beside the old one (registry/snapshot/restore.h), so whatever
  * ends this early has changed nothing.
  *
- * A piece may be sent again, so a leader that changes only costs time. While servers are older that
- * ends the restore.
+ * A piece may be sent again, so a leader that changes only costs time.
  *
  * The server saves an undo copy (snapshot_undo.h) before it proposes the first piece. If other
  * commands were applied between that and the end, it replaces the copy with the state immediately
@@ -20,22 +19,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
-#include "api/endpoints/common.h"
-#include "api/endpoints/handlers.h"
-#include "api/snapshot/snapshot_consul.h"
 #include "api/snapshot/snapshot_health.h"
-#include "api/snapshot/snapshot_report.h"
+#include "api/snapshot/snapshot_restoring.h"
 #include "api/snapshot/snapshot_secondary.h"
-#include "api/snapshot/snapshot_undo.h"
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
 #include "base/log/progress.h"
 #include "base/rand.h"
-#include "base/text/json_emit.h"
 #include "registry/core/history_read.h"
 #include "registry/disk/erasure.h"
 #include "registry/disk/restore_room.h"
@@ -47,207 +40,17 @@ enum {
     READ_SIZE = 64 * 1024,
     PIECE_SIZE = 192 * 1024, /* of rows in one command, unless one row alone is longer */
     CUT_EACH = 16 * 1024 * 1024,
-    BACKLOG_MAX = 256 * 1024 * 1024, /* bytes of log, in memory, unless the server has less room */
-    DISK_MIN = 16 * 1024 * 1024,     /* beside what is left for the log */
-    PAUSE_MS = 20,
-    FULL_MS = 10 * 1000,        /* to wait for a place in the queue */
-    LEADER_MS = 60 * 1000,      /* ... for a leader, after the last command that it took */
-    ERASURE_MS = 60 * 1000,     /* ... for a purge to reach the undo copies */
-    ROUTES_MS = 5 * 1000,       /* ... for the routes */
-    BACKLOG_MS = 15 * 60 * 1000 /* ... for a checkpoint */
+    ERASURE_MS = 60 * 1000, /* to wait for a purge to reach the undo copies */
+    ROUTES_MS = 5 * 1000    /* ... for the routes */
 };
 
 /* How much of the work reading it for the first time is: a fifth. */
 static const double CHECKING = 0.2;
 
-static const char release_hint[] =
+const char restoring_release_hint[] =
     "Each recovers with its next successful probe, heartbeat or registration. To give them their "
     "saved status now, repeat the restore with -trust-health (HTTP: ?trust-health). "
     "The instances on a client agent's node also need that agent to reconnect.";
-
-struct restoring {
-    const struct api_server *server;
-    uint8_t options; /* REG_RESTORE_* */
-    bool skip_save;
-    bool is_dry_run; /* only the report is computed */
-    struct reg_author by;
-    int64_t undoes; /* the number of the undo copy to restore; 0: the request's body */
-    struct undo_copy copy;
-    uint64_t copy_index; /* the registry index at which the copy was saved */
-    bool copy_is_exact;  /* it has every write up to the end of the restore */
-    bool copy_has_history;
-    struct restore_report report;
-    bool recovery;     /* a plain restore gets REG_RESTORE_RECOVERY */
-    bool is_secondary; /* the restore gets REG_RESTORE_SECONDARY */
-    uint64_t left_critical;
-    struct consul_import_options consul_options;
-    struct acl_salts salts;       /* consul_options points to the current one */
-    struct consul_import *consul; /* exists from the first reading on */
-    /* For each row that is not restored as saved: its u64 position among the archive's rows, and
-     * the value that replaces it, by buf_put_bytes(). An empty value omits the row. */
-    struct buf replaced;
-    struct rd next_replaced;
-    uint64_t position; /* of the current row in the archive, from 1 */
-    int fd;            /* borrowed, except that of an undo copy; -1: an empty body */
-    uint64_t bytes;    /* of rows */
-    uint64_t past; /* ... of the past, which is in the tables from this one on; 0: there is none */
-    uint64_t past_rows;
-    unsigned past_from;
-    bool omits_past; /* the history of an undo copy does not fit on the disk */
-    struct state_header header;
-    struct buf header_body;
-    /* While proposing: */
-    bool proposing;
-    bool end_was_sent;
-    bool met_purge;   /* a purge came between reading the undo copy and the first command */
-    bool logged_wait; /* the wait for a checkpoint is logged once */
-    uint64_t id;
-    uint64_t rows; /* that are proposed */
-    uint64_t pieces;
-    struct buf piece;
-    struct progress progress;
-    unsigned gauge;
-    int status;
-    struct errmsg e;
-};
-
-static void on_committed(struct reg_reply *reply)
-{
-    (void)reply; /* it is looked at by whoever waited */
-}
-
-static void pause_ms(long ms)
-{
-    const struct timespec t = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000};
-    (void)nanosleep(&t, NULL); /* waking early only tries earlier */
-}
-
-/* Hand over @p, waiting while the queue is full. */
-static int restoring_hand_over(struct reg_proposer *proposer, struct reg_proposal *p)
-{
-    int rc = proposer->propose(proposer, p);
-    for (int i = 0; rc == E_FULL && i < FULL_MS / PAUSE_MS; i++) {
-        pause_ms(PAUSE_MS);
-        rc = proposer->propose(proposer, p);
-    }
-    return rc;
-}
-
-/* Propose the command in @cmd and wait until it is applied. */
-static int propose_once(struct restoring *w, const struct buf *cmd, struct reg_result *result)
-{
-    struct queue replies;
-    struct reg_proposal p = {.reply = {.to = &replies, .done = on_committed}, .cmd = *cmd};
-    struct list answered;
-    queue_init(&replies, 1, NULL, NULL);
-    list_init(&answered);
-    list_init(&p.reply.link);
-    int rc = restoring_hand_over(w->server->proposer, &p);
-    if (rc == 0) {
-        (void)queue_wait(&replies, &answered); /* one reply for one proposal */
-        while (list_pop(&answered) != NULL) {
-        }
-        rc = p.status;
-        *result = p.result;
-    }
-    queue_fini(&replies);
-    return rc;
-}
-
-/* May the leader have changed, or be missing? Then it can be sent again, if all servers know what
- * came twice. */
-static bool may_repeat(const struct restoring *w, int rc)
-{
-    bool leader = rc == E_UNKNOWN || rc == E_NOTLEADER || rc == E_TIMEOUT;
-    return leader && reg_feature_version(w->server->store) >= FEATURE_SHADOW_RESTORE;
-}
-
-static int restoring_propose(struct restoring *w,
-                             enum reg_command_type type,
-                             const struct reg_restore *c)
-{
-    struct buf cmd = BUF_INIT;
-    struct reg_result result = {.status = 0};
-    uint64_t until_ms = clock_mono_ms() + LEADER_MS;
-    reg_command_restore(&cmd, type, c);
-    if (type == REG_CMD_RESTORE_END &&
-        reg_feature_version(w->server->store) >= FEATURE_CLUSTER_EVENTS) {
-        reg_command_sign(&cmd, &w->by);
-    }
-    int rc = buf_ok(&cmd) ? propose_once(w, &cmd, &result) : E_NOMEM;
-    while (may_repeat(w, rc) && clock_mono_ms() < until_ms) {
-        log_warn("agent", "Resending a snapshot chunk: chunk=%llu error=%s",
-                 (unsigned long long)w->pieces, err_text(rc));
-        pause_ms(PAUSE_MS * 10);
-        rc = propose_once(w, &cmd, &result);
-    }
-    while (rc == 0 && result.status == E_BUSY && clock_mono_ms() < until_ms) {
-        pause_ms(PAUSE_MS * 10); /* a large deletion is in progress */
-        rc = propose_once(w, &cmd, &result);
-    }
-    buf_fini(&cmd);
-    if (rc == E_UNKNOWN && type == REG_CMD_RESTORE_END) {
-        return err_set(&w->e, rc,
-                       "failed to restore the snapshot: %s. The whole snapshot was received, so "
-                       "the restore may still take effect: check the data, or restore it again",
-                       err_text(rc));
-    }
-    if (rc != 0 || result.status != 0) {
-        return err_set(&w->e, rc != 0 ? rc : result.status,
-                       "failed to restore the snapshot: %s; nothing was changed",
-                       rc == 0 ? result.text : err_text(rc));
-    }
-    return 0;
-}
-
-/* The log since the last checkpoint is on the disk and in memory. It must not grow with the
- * snapshot. */
-static int await_checkpoint(struct restoring *w)
-{
-    struct reg_proposer *p = w->server->proposer;
-    const uint64_t max = w->server->backlog_max > 0 ? w->server->backlog_max : BACKLOG_MAX;
-    uint64_t until_ms = clock_mono_ms() + BACKLOG_MS;
-    while (p->backlog != NULL && p->backlog(p) > max) {
-        if (!w->logged_wait) {
-            w->logged_wait = true;
-            log_info("agent", "The restore is waiting for a checkpoint: log_mb=%llu",
-                     (unsigned long long)(p->backlog(p) >> 20));
-        }
-        if (clock_mono_ms() >= until_ms) {
-            return err_set(&w->e, E_FULL,
-                           "failed to restore the snapshot: the Raft log has grown to %llu MB and "
-                           "no checkpoint has completed; nothing was changed",
-                           (unsigned long long)(p->backlog(p) >> 20));
-        }
-        pause_ms(PAUSE_MS);
-    }
-    return 0;
-}
-
-/* Somebody else may have filled the disk meanwhile. */
-static int check_disk(struct restoring *w)
-{
-    return reg_spool_room(w->fd) > DISK_MIN
-               ? 0
-               : err_set(&w->e, E_NOSPACE,
-                         "failed to restore the snapshot: the disk of the data directory is full; "
-                         "nothing was changed");
-}
-
-static int propose_piece(struct restoring *w)
-{
-    if (w->piece.len == 0) {
-        return 0;
-    }
-    int rc = check_disk(w);
-    rc = rc == 0 ? await_checkpoint(w) : rc;
-    rc = rc != 0 ? rc
-                 : restoring_propose(w, REG_CMD_RESTORE_ROWS,
-                                     &(struct reg_restore){w->id, w->pieces, buf_slice(&w->piece)});
-    w->pieces++;
-    buf_reset(&w->piece);
-    return rc;
-}
 
 static int on_header(void *arg, const struct state_header *h, struct slice body)
 {
@@ -268,17 +71,11 @@ static int on_header(void *arg, const struct state_header *h, struct slice body)
     return !buf_ok(&w->header_body) ? E_NOMEM : reg_snapshot_check_header(h, NULL);
 }
 
-static bool is_kv_only(const struct restoring *w)
-{
-    return (w->options & REG_RESTORE_KV_ONLY) != 0;
-}
-
 /* The records of deregistered IDs can differ between servers, so the proposer applies them and not
  * the state machine. An archive with history keeps all instances, as its history refers to them. */
 static bool omits_deregistered(const struct restoring *w)
 {
-    return w->options == 0 && w->past_from == 0 &&
-           reg_feature_version(w->server->store) >= FEATURE_RESTORE_MERGE;
+    return w->options == 0 && w->past_from == 0;
 }
 
 /* The first reading: validates a row, and decides whether it is proposed. */
@@ -286,7 +83,7 @@ static int examine_row(struct restoring *w, unsigned table, struct slice key, st
 {
     const char *name = w->header.tables[table - 1];
     const int rc = reg_snapshot_check_row(name, key, value);
-    if (rc != 0 || (is_kv_only(w) && !reg_restore_is_kv_table(name))) {
+    if (rc != 0 || (restoring_is_kv_only(w) && !reg_restore_is_kv_table(name))) {
         return rc;
     }
     struct buf replacement = BUF_INIT;
@@ -330,7 +127,7 @@ static bool select_row(struct restoring *w, unsigned table, struct slice *value)
     if (w->omits_past && table >= w->past_from) {
         return false;
     }
-    return !is_kv_only(w) || reg_restore_is_kv_table(w->header.tables[table - 1]);
+    return !restoring_is_kv_only(w) || reg_restore_is_kv_table(w->header.tables[table - 1]);
 }
 
 static int on_row(void *arg, unsigned table, struct slice key, struct slice value)
@@ -344,7 +141,7 @@ static int on_row(void *arg, unsigned table, struct slice key, struct slice valu
         return 0;
     }
     if (w->piece.len > 0 && w->piece.len + key.len + value.len > PIECE_SIZE) {
-        int rc = propose_piece(w);
+        int rc = restoring_propose_piece(w);
         if (rc != 0) {
             return rc;
         }
@@ -428,16 +225,6 @@ static int restoring_check_room(struct restoring *w)
 /* All of the archive is good. Can it be restored here? */
 static int check_fits(struct restoring *w)
 {
-    if (consul_import_is_active(w->consul) &&
-        reg_feature_version(w->server->store) < FEATURE_CLIENT_AGENTS) {
-        return err_set(&w->e, E_UNSUPPORTED,
-                       "the cluster cannot restore a Consul snapshot yet: " FEATURE_HINT);
-    }
-    if (w->past_from != 0 && reg_feature_version(w->server->store) < FEATURE_HISTORY) {
-        return err_set(&w->e, E_UNSUPPORTED,
-                       "the snapshot contains history, which some servers do not support: upgrade "
-                       "all servers first, or restore a snapshot that was saved without -history");
-    }
     if (w->is_secondary && w->report.has_replica && !w->report.keeps_global &&
         snapshot_secondary_is_behind(w->server)) {
         return err_set(
@@ -447,7 +234,7 @@ static int check_fits(struct restoring *w)
             "/v1/acl/replication first");
     }
     const bool follows_cluster = w->server->acl != NULL && w->server->acl->cluster_enables;
-    if (w->report.disables_acls && follows_cluster && w->undoes == 0 && !is_kv_only(w)) {
+    if (w->report.disables_acls && follows_cluster && w->undoes == 0 && !restoring_is_kv_only(w)) {
         return err_set(&w->e, E_DENIED,
                        "the restore would disable ACLs, because the snapshot has none; nothing was "
                        "changed. Set acl.enabled and acl.tokens.initial_management (in an image: "
@@ -475,10 +262,9 @@ static int examine_archive(struct restoring *w)
     if (rc != 0) {
         return err_set(&w->e, rc, "cannot read the current state: %s", err_text(rc));
     }
-    w->recovery = reg_feature_version(w->server->store) >= FEATURE_RESTORE_RECOVERY &&
-                  restore_health_is_recovery(w->report.reader);
+    w->recovery = restore_health_is_recovery(w->report.reader);
     rc = read_archive(w, &w->e);
-    if (report_end(&w->report, rc == 0 && !is_kv_only(w)) != 0 && rc == 0) {
+    if (report_end(&w->report, rc == 0 && !restoring_is_kv_only(w)) != 0 && rc == 0) {
         rc = err_set(&w->e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
     return rc;
@@ -510,7 +296,7 @@ static bool has_discarded_history(const struct restoring *w, uint64_t index)
 {
     struct reg_reader *reader;
     struct reg_history history;
-    if ((w->past_from != 0 && !is_kv_only(w)) ||
+    if ((w->past_from != 0 && !restoring_is_kv_only(w)) ||
         reg_reader_open(w->server->store, NULL, NULL, &reader) != 0) {
         return true;
     }
@@ -579,7 +365,7 @@ static int erase_copies(struct restoring *w)
     const uint64_t until_ms = clock_mono_ms() + ERASURE_MS;
     int rc = reg_undo_copies_erase(w->server->store, &w->e);
     while (rc == E_BUSY && clock_mono_ms() < until_ms) {
-        pause_ms(PAUSE_MS);
+        restoring_pause_ms(RESTORING_PAUSE_MS);
         rc = reg_undo_copies_erase(w->server->store, &w->e);
     }
     if (rc != 0) {
@@ -627,11 +413,11 @@ static int propose_all(struct restoring *w)
         w->next_replaced = rd_of(buf_slice(&w->replaced));
         rc = read_archive(w, &ignored);
     }
-    if (rc == 0 && !is_kv_only(w)) {
+    if (rc == 0 && !restoring_is_kv_only(w)) {
         snapshot_consul_check_cluster(w->consul, w->server);
     }
     if (rc == 0) {
-        rc = propose_piece(w);
+        rc = restoring_propose_piece(w);
     }
     if (rc == 0) {
         rc = check_purges(w);
@@ -656,7 +442,7 @@ static int count_left_critical(struct restoring *w)
     reg_reader_close(reader);
     if (w->left_critical > 0) {
         log_warn("agent", "The restore left instances critical: instances=%" PRIu64 " hint=\"%s\"",
-                 w->left_critical, release_hint);
+                 w->left_critical, restoring_release_hint);
     }
     return 0;
 }
@@ -675,7 +461,7 @@ static void await_routes(const struct restoring *w)
         if (!is_rebuilding) {
             break;
         }
-        pause_ms(PAUSE_MS);
+        restoring_pause_ms(RESTORING_PAUSE_MS);
     }
     reg_reader_close(reader);
 }
@@ -688,7 +474,7 @@ static int apply_archive(struct restoring *w)
         rc = propose_all(w);
     }
     settle_copy(w);
-    if (rc == 0 && !is_kv_only(w)) {
+    if (rc == 0 && !restoring_is_kv_only(w)) {
         rc = count_left_critical(w);
     }
     if (rc != 0) {
@@ -747,7 +533,7 @@ static void attempt_restore(struct restoring *w)
     buf_fini(&w->header_body);
 }
 
-static void restore(void *arg)
+void restoring_run(void *arg)
 {
     struct restoring *w = arg;
     const struct restoring initial = *w;
@@ -761,129 +547,4 @@ static void restore(void *arg)
     if (w->status != 0 && !w->is_dry_run) {
         log_warn("agent", "Snapshot restore failed: error=%s", w->e.text);
     }
-}
-
-static void reply_report(struct api_req *r, const struct restoring *w, struct slice undo_id)
-{
-    struct buf *body = api_buf(r);
-    struct json j = json_to(body);
-    json_emit(&j, "{Undo:");
-    if (w->copy.number == 0) {
-        json_nil(&j);
-    } else {
-        json_emit(&j, "{ID:?,Node:?,Address:?,Path:?,Complete:?,History:?}", J(undo_id),
-                  J(r->server->node), J(r->server->address), J(w->copy.path),
-                  J_BOOL(w->copy_is_exact), J_BOOL(w->copy_has_history));
-    }
-    report_render(&w->report, &j);
-    json_put_u64(&j, "InstancesLeftCritical", w->left_critical);
-    json_put_optional_bool(&j, "HistoryOmitted", w->omits_past);
-    json_put_cstr(&j, "Hint", w->left_critical > 0 ? release_hint : "");
-    if (consul_import_is_active(w->consul)) {
-        json_key(&j, "Consul");
-        consul_report_render(consul_import_report(w->consul), &j);
-    }
-    json_obj_end(&j);
-    api_reply(r, 200, "application/json", buf_slice(body));
-}
-
-static void on_restored(struct api_req *r, void *arg)
-{
-    struct restoring *w = arg;
-    struct restore_report report = w->report; /* @w ends with the response */
-    struct consul_import *consul = w->consul;
-    struct buf *undo_id = api_buf(r);
-    if (w->copy.number != 0) {
-        buf_printf(undo_id, "%" PRId64 "@%s", w->copy.number, r->server->node);
-        api_set_header(r, "X-Rollcall-Undo", buf_slice(undo_id));
-    }
-    if (w->left_critical > 0) {
-        struct buf *count = api_buf(r);
-        buf_add_u64(count, w->left_critical);
-        api_set_header(r, "X-Rollcall-Left-Critical", buf_slice(count));
-    }
-    if (w->status != 0) {
-        const bool no_copy = w->status == E_NOTFOUND && w->undoes != 0;
-        const int status = w->status == E_NOSPACE ? 507 : no_copy ? 404 : 500;
-        api_reply_error(r, status, "%s", w->e.text[0] != '\0' ? w->e.text : err_text(w->status));
-    } else if (w->is_dry_run) {
-        reply_report(r, w, buf_slice(undo_id));
-    } else if (api_flag(r, "report")) {
-        api_log_change(r);
-        reply_report(r, w, buf_slice(undo_id));
-    } else {
-        api_log_change(r);
-        api_reply_empty(r);
-    }
-    report_fini(&report);
-    consul_import_free(consul);
-}
-
-/* Reads ?undo. Returns false if it has answered the request with an error. */
-static bool read_undo(struct api_req *r, struct restoring *w)
-{
-    struct slice id;
-    struct slice node;
-    if (!api_param(r, "undo", &id)) {
-        return true;
-    }
-    if (!undo_id_parse(id, &w->undoes, &node) || r->body_len > 0) {
-        api_reply_error(r, 400,
-                        "?undo needs the ID that the restore returned, NUMBER@NODE, and an empty "
-                        "request body");
-        return false;
-    }
-    if (!slice_ieq(node, slice_str(r->server->node))) {
-        api_reply_error(r, 421,
-                        "the undo copy is on server %.*s, but this is %s; send the request to that "
-                        "server",
-                        (int)node.len, node.p, r->server->node);
-        return false;
-    }
-    w->fd = -1;
-    return true;
-}
-
-static void start_restore(struct api_req *r, uint8_t options, bool is_dry_run)
-{
-    struct restoring *w = api_alloc(r, sizeof *w);
-    w->server = r->server;
-    w->fd = r->body_fd;
-    w->skip_save = api_flag(r, "skip-save");
-    w->is_dry_run = is_dry_run;
-    w->options = options;
-    w->is_secondary = r->server->primary_datacenter != NULL && !is_kv_only(w) &&
-                      reg_feature_version(r->server->store) >= FEATURE_SECONDARY_RESTORE;
-    w->report.restores_revoked = !is_kv_only(w) && api_flag(r, "restore-revoked") &&
-                                 reg_feature_version(r->server->store) >= FEATURE_REVOKED_TOKENS;
-    w->by = api_author(r);
-    if (w->by.note.len == 0 && (options & REG_RESTORE_KV_ONLY) != 0) {
-        w->by.note = SLICE_LIT("KV store only");
-    }
-    if (options != 0 && reg_feature_version(r->server->store) < FEATURE_RESTORE_MERGE) {
-        api_reply_error(r, 400,
-                        "a restore of only the KV store, or with ?trust-health, is not available "
-                        "yet: " FEATURE_HINT);
-    } else if (read_undo(r, w) && snapshot_consul_options(r, &w->salts, &w->consul_options)) {
-        api_work(r, restore, w, on_restored);
-    }
-}
-
-void snapshot_put(struct api_req *r)
-{
-    start_restore(r, api_flag(r, "trust-health") ? REG_RESTORE_TRUST_HEALTH : 0, false);
-}
-
-/* This is a route and not a parameter, because an older server would ignore a parameter and restore
- * everything. */
-void snapshot_put_kv(struct api_req *r)
-{
-    start_restore(r, REG_RESTORE_KV_ONLY, false);
-}
-
-/* This is a route for the same reason. */
-void snapshot_put_dry_run(struct api_req *r)
-{
-    const uint8_t health = api_flag(r, "trust-health") ? REG_RESTORE_TRUST_HEALTH : 0;
-    start_restore(r, api_flag(r, "kv-only") ? REG_RESTORE_KV_ONLY : health, true);
 }

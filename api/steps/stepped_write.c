@@ -33,9 +33,7 @@ static void stepped_write_fini(void *arg)
 
 void stepped_write_init(struct api_req *r, struct stepped_write *w)
 {
-    /* A larger transaction would stop servers that lack the feature. */
-    const bool allows_many = reg_feature_version(r->server->store) >= FEATURE_HISTORY;
-    w->plan.step_ops_max = allows_many ? REG_TXN_OPS_MANY : REG_TXN_OPS_MAX;
+    w->plan.step_ops_max = REG_TXN_OPS_MANY;
     w->plan.step_bytes_max = WRITE_PLAN_STEP_BYTES_MAX;
     w->plan.steps.max = PLAN_MEMORY_MAX;
     w->acl = r->acl;

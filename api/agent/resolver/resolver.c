@@ -9,9 +9,9 @@
  *
  * Without cluster ownership, only the agent's node is searched.
  *
- * The store does not record the removal of a check with a default ID such as "service:web", and
- * below feature version 15 that of any check. If the caller's address has its own instance with the
- * check's service ID, a default ID therefore skips rules 3 and 5, and any removal skips rule 5. */
+ * The store does not record the removal of a check with a default ID such as "service:web". If the
+ * caller's address has its own instance with the check's service ID, a default ID therefore skips
+ * rules 3 and 5. */
 #include "api/agent/resolver/resolver.h"
 
 #include "registry/acl.h"

@@ -608,10 +608,6 @@ static bool forward_admit(const struct forwarder *forwarder,
         return true;
     } else if (kind != TUNNEL_WATCH) {
         forward_reject(r, external, 429, "Too many requests wait for a server; try again later");
-    } else if (r->pub.server->client != NULL && !forwarder->pool.can_share) {
-        forward_reject(r, external, 429,
-                       "This agent forwards too many blocking queries for the cluster's feature "
-                       "version: " FEATURE_HINT);
     } else {
         forward_reject(r, external, 429,
                        "This agent forwards too many blocking queries. Watch a prefix instead of "

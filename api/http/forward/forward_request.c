@@ -166,8 +166,7 @@ static void forward_request_add_origin(struct request *r, struct buf *out)
         access_text(r->client, address);
         answer_header(out, ORIGIN_HEADER_CALLER, slice_str(address));
     }
-    if (caller.source == CALLER_FORWARDED &&
-        reg_feature_version(r->pub.server->store) >= FEATURE_UNKNOWN_CALLERS) {
+    if (caller.source == CALLER_FORWARDED) {
         access_text(caller.address, address);
         answer_header(out, ORIGIN_HEADER_VERIFIED, slice_str(address));
     }

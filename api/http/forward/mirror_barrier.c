@@ -4,7 +4,7 @@
 #include "registry/operator/migration_timing.h"
 #include "registry/prepared/prepared_run.h"
 
-/* A server without a migration, or of an older version, ignores the parameter. */
+/* A server without a migration ignores the parameter. */
 #define PROBE_PATH "/v1/status/leader"
 #define PROBE_PARAM "await-mirror"
 
@@ -115,8 +115,7 @@ static void on_probe_response(struct forward_external *external, struct forward_
 bool mirror_probe(struct request *r, void (*next)(struct request *r))
 {
     struct api_loop *a = r->loop;
-    if (uv_now(a->uv) < a->mirror_probe_ms || a->stopping || loop_is_disconnected(a) ||
-        reg_feature_version(a->server->store) < FEATURE_MIRROR_PROBE) {
+    if (uv_now(a->uv) < a->mirror_probe_ms || a->stopping || loop_is_disconnected(a)) {
         return false;
     }
     struct probe *probe = api_alloc(&r->pub, sizeof *probe);

@@ -33,7 +33,7 @@ bool mirror_lacks_query(struct request *r);
 bool mirror_is_probe(const struct request *r);
 /* On a client agent, waits for the server's mirror and then for the cache, and calls @next. Returns
  * false, and does not wait, if the agent is disconnected, if it has just learned that there is no
- * mirror, or if the cluster's feature version is below 14. */
+ * mirror. */
 bool mirror_probe(struct request *r, void (*next)(struct request *r));
 
 #endif

@@ -228,17 +228,12 @@ static bool primary_write_is_gone(const struct primary_write *write)
              primary_write_is_authorized(write->request)));
 }
 
-static bool primary_write_is_deleted(struct forward_external *external)
-{
-    return !primary_write_read_copy(container_of(external, struct primary_write, external)).exists;
-}
-
 static void primary_write_on_copy_deleted(struct api_req *r,
                                           int status,
                                           const struct reg_result *result)
 {
     struct primary_write *write = r->user;
-    if (status != 0 || (result->status != 0 && !primary_write_is_deleted(&write->external))) {
+    if (status != 0 || (result->status != 0 && primary_write_read_copy(write).exists)) {
         api_reply_error(r, 500,
                         "The primary datacenter has deleted the object, but %s could not delete "
                         "its copy: %s; repeat the request",
@@ -252,9 +247,8 @@ static void primary_write_on_copy_deleted(struct api_req *r,
 
 /* The command is needed even without a copy: this server may be behind its leader, and a
  * replication round that is in flight may contain the object. */
-static void primary_write_delete_copy(struct forward_external *external)
+static void primary_write_delete_copy(struct primary_write *write)
 {
-    struct primary_write *write = container_of(external, struct primary_write, external);
     struct request *r = write->request;
     struct buf *command = api_buf(&r->pub);
     const struct reg_acl object = {.kind = (uint8_t)write->kind, .id = write->id, .local = true};
@@ -270,11 +264,8 @@ static void primary_write_continue_deletion(struct primary_write *write)
     const struct local_copy copy = primary_write_read_copy(write);
     if (!primary_write_is_gone(write) || (!copy.is_replica && !copy.exists)) {
         forward_finish(r);
-    } else if (reg_feature_version(r->pub.server->store) >= FEATURE_LOCAL_ACL_DELETION) {
-        primary_write_delete_copy(&write->external);
-    } else { /* Without tombstones, it is safer to let replication delete the copy. */
-        write->external.on_waited = primary_write_delete_copy;
-        forward_finish_when(r, primary_write_is_deleted, REPLICATION_WAIT_MS);
+    } else {
+        primary_write_delete_copy(write);
     }
 }
 

@@ -1,7 +1,7 @@
 /* The HTTP tunnels of one serving loop: it opens them on demand and reuses them.
  *
  * Reads, writes and large writes each share one tunnel, so that no bulk data delays a session
- * renewal. Consul and older servers need an exclusive tunnel for each call.
+ * renewal. Consul needs an exclusive tunnel for each call.
  *
  * A call waits until it gets a tunnel or its owner releases it. The pool replaces a tunnel that
  * stops making progress, and fails its calls. */

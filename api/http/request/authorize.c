@@ -427,7 +427,7 @@ static bool can_authorize_tentatively(const struct request *r)
 {
     const struct api_server *server = r->pub.server;
     return (r->pub.endpoint->flags & API_ONE_PROPOSAL) != 0 && server->client == NULL &&
-           r->intercept == NULL && reg_feature_version(server->store) >= FEATURE_CONFIRMED_ACLS &&
+           r->intercept == NULL &&
            reg_proposer_status(server->proposer).contact.state == REG_CONTACT_OK;
 }
 

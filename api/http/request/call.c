@@ -31,9 +31,7 @@ static void call_adopt(struct request *r, void *memory)
 static struct reg_author call_author(const struct api_req *r, char address[AUTHOR_ADDRESS_SIZE])
 {
     const struct caller caller = api_caller(r, CALLER_VERIFIED);
-    const bool marks_proxy = caller.source == CALLER_UNKNOWN &&
-                             reg_feature_version(r->server->store) >= FEATURE_UNKNOWN_CALLERS;
-    char *ip = stpcpy(address, marks_proxy ? REG_AUTHOR_VIA : "");
+    char *ip = stpcpy(address, caller.source == CALLER_UNKNOWN ? REG_AUTHOR_VIA : "");
     if (caller.source != CALLER_NO_ADDRESS) {
         access_text(caller.address, ip);
     }
@@ -111,19 +109,15 @@ static void on_proposal_done(struct request *r, int status)
     r->then.proposed(&r->pub, status, &result);
 }
 
-/* Adds the author and the caller's write scope to @cmd, if all servers can decode them. */
+/* Adds the author and the caller's write scope to @cmd. */
 static void proposal_sign(struct request *r, struct buf *cmd)
 {
     const struct api_req *pub = &r->pub;
-    const unsigned version = reg_feature_version(pub->server->store);
-    if (version >= FEATURE_HISTORY) {
-        char address[AUTHOR_ADDRESS_SIZE];
-        struct reg_author author = call_author(pub, address);
-        author.note = pub->note.len > 0 ? pub->note : api_value(pub, "note");
-        reg_command_sign(cmd, &author);
-    }
-    /* A client agent applies the command itself, and sends other commands to the servers. */
-    if (pub->acl != NULL && (pub->server->client != NULL || version >= FEATURE_WRITE_SCOPE)) {
+    char address[AUTHOR_ADDRESS_SIZE];
+    struct reg_author author = call_author(pub, address);
+    author.note = pub->note.len > 0 ? pub->note : api_value(pub, "note");
+    reg_command_sign(cmd, &author);
+    if (pub->acl != NULL) {
         (void)write_scope_attach(pub->reader, pub->acl, r->loop->decoded, cmd); /* see the result */
     }
 }
