@@ -19,7 +19,9 @@ SEEDS = 300
 
 def build_tracer(name, program):
     tree, archive = tree_and_archive(program)
-    inputs = ["-O1", "tests/compare/trace_checker.c", tree / "tests/support/store.c", archive]
+    # The tree of a release has no tests, so both programs use the helper of this tree.
+    sources = ["tests/compare/trace_checker.c", "tests/support/store.c"]
+    inputs = ["-O1", f"-idirafter{ROOT}", *sources, archive]
     return link(WORK / name, tree, inputs, ["hc_schedule_set", "hc_schedule_clear"])
 
 

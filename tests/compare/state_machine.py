@@ -3,7 +3,7 @@
 
 The unit tests of registry/ and some system tests supply the logs, including those that they
 generate from SEED. The logs are kept in build/compare/logs until you delete them. Each build
-applies the logs as they were recorded, and the longest ones of each test at every feature version.
+applies the logs at FEATURE_FLOOR, the only feature version that two releases have in common.
 replay_log.c lists what is compared after each entry.
 """
 
@@ -20,14 +20,13 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 WORK = ROOT / "build/compare"
 LIBS = re.search(r"^LIBS := (.*\\\n.*)", (ROOT / "Makefile").read_text(), re.MULTILINE)[1]
-VERSION = int(re.search(r"FEATURE_VERSION = (\d+)", (ROOT / "registry/feature.h").read_text())[1])
+FLOOR = int(re.search(r"FEATURE_FLOOR = (\d+)", (ROOT / "registry/feature.h").read_text())[1])
 # These add the commands that the unit tests do not apply.
 SYSTEM_TESTS = [
     "tests/system/acl/test_reused_ids.py",
     "tests/system/health/test_stale_entries.py",
 ]
-LOGS_OF_EACH_TEST, LOGS_AT_EVERY_VERSION = 30, 3
-ENTRIES_AS_RECORDED, ENTRIES_AT_EVERY_VERSION = 5000, 200
+LOGS_OF_EACH_TEST, ENTRIES_OF_EACH_LOG = 30, 5000
 
 
 def link(output, tree, inputs, wrapped):
@@ -69,14 +68,12 @@ def build_replayer(name, program):
 
 
 def runs():
-    """Yield the log, the number of entries and the optional feature version of each run."""
+    """Yield the log, the number of entries and the feature version of each run."""
     all_logs = sorted((WORK / "logs").iterdir())
     for _, group in itertools.groupby(all_logs, lambda log: log.name.split("-")[0]):
         logs = sorted(group, key=lambda log: -log.stat().st_size)
         for log in logs[:: math.ceil(len(logs) / LOGS_OF_EACH_TEST)]:
-            yield str(log), str(ENTRIES_AS_RECORDED)
-        for log, version in itertools.product(logs[:LOGS_AT_EVERY_VERSION], range(VERSION + 1)):
-            yield str(log), str(ENTRIES_AT_EVERY_VERSION), str(version)
+            yield str(log), str(ENTRIES_OF_EACH_LOG), str(FLOOR)
 
 
 def replay(replayer, run):

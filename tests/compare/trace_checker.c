@@ -552,7 +552,6 @@ int main(int argc, char **argv)
     world.status = (struct reg_proposer_status){.term = 1, .leads = true};
     world.n_checks = pick(3) == 0 ? CHECKS_MAX : 8;
     test_store_open(&world.store);
-    world.store.old_rules = pick(8) == 0;
     queue_init(&world.replies, PENDING_MAX, NULL, NULL);
     const bool is_agent = pick(4) == 0;
     world.options = (struct hc_options){.store = world.store.reg,
