@@ -43,7 +43,7 @@ void reg_command_sign(struct buf *command, const struct reg_author *by)
     set_length(command->p, command->len - 4);
 }
 
-struct slice reg_command_unsigned(struct slice command, char head[5])
+static struct slice reg_command_unsigned(struct slice command, char head[5])
 {
     memcpy(head, command.p, HEAD);
     uint8_t type = (uint8_t)head[TYPE_OFFSET];

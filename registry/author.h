@@ -24,8 +24,6 @@ enum { REG_AUTHOR_MAX = 255 }; /* bytes; longer fields are truncated */
 void reg_command_sign(struct buf *command, const struct reg_author *by);
 /* Remove the author from @command. */
 void reg_command_unsign(struct buf *command);
-/* Return the body of @command without its author, and write the matching header to @head. */
-struct slice reg_command_unsigned(struct slice command, char head[5]);
 
 /* Move the author of a command from @type and @body to @by, which is empty if the command is not
  * signed. Returns 0 or E_CORRUPT. */

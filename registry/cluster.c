@@ -47,7 +47,7 @@ enum reg_erasure_state reg_server_erasure(const struct reg_server *server, uint6
     if (server->status != REG_SERVER_ALIVE && server->status != REG_SERVER_LEAVING) {
         return REG_ERASURE_UNREACHABLE;
     }
-    return server->erasure.state <= REG_ERASURE_FAILED
+    return server->erasure.state != 0 && server->erasure.state <= REG_ERASURE_FAILED
                ? (enum reg_erasure_state)server->erasure.state
                : REG_ERASURE_FAILED;
 }

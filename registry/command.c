@@ -61,17 +61,6 @@ int write_scope_split(uint8_t *type, struct slice *body, struct slice *scope)
     return 0;
 }
 
-struct slice write_scope_strip(struct slice command, char head[REG_COMMAND_HEAD])
-{
-    uint8_t type = (uint8_t)command.p[CODEC_LENGTH_SIZE];
-    struct slice body = slice_from(command, REG_COMMAND_HEAD);
-    struct slice scope;
-    (void)write_scope_split(&type, &body, &scope); /* an error changes nothing */
-    codec_length_write(head, body.len + 1);
-    head[CODEC_LENGTH_SIZE] = (char)type;
-    return body;
-}
-
 void result_fail(struct reg_result *out, int status, const char *fmt, ...)
 {
     va_list ap;

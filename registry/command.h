@@ -75,8 +75,6 @@ int reg_command_open(struct slice encoded, struct reg_command *out);
 
 /* Moves the scope of a command from @type and @body to @scope. Returns 0 or E_CORRUPT. */
 int write_scope_split(uint8_t *type, struct slice *body, struct slice *scope);
-/* Returns the body of @command without its scope, and writes the matching header to @head. */
-struct slice write_scope_strip(struct slice command, char head[REG_COMMAND_HEAD]);
 
 /* ---- Results ---- */
 
@@ -123,8 +121,7 @@ enum {
     REG_REG_UNIQUE_ID = 1 << 16,
     /* The sender is at the address of a replaced entry, and must keep its access to the ID. */
     REG_REG_BY_OLD_HOST = 1 << 17,
-    /* The agent has kept the instance through a deletion that left a conditional mark
-     * (agent_marks.h). */
+    /* The agent has kept the instance, although the catalog has lost it. */
     REG_REG_KEPT_BY_AGENT = 1 << 18
 };
 

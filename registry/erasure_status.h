@@ -6,7 +6,6 @@
 
 /* The values are sent to other servers, so they never change. */
 enum reg_erasure_state {
-    REG_ERASURE_UNSUPPORTED = 0, /* the server's release cannot erase files */
     REG_ERASURE_RUNNING = 1,
     REG_ERASURE_NO_SPACE = 2, /* the disk is too full; the server retries */
     REG_ERASURE_FAILED = 3,   /* the server logs the error and retries */

@@ -140,6 +140,7 @@ enum {
 
     FEATURE_REVOKED_TOKENS = 16, /* a deleted token is not created again */
     FEATURE_KEPT_HISTORY = 16,   /* a purge removes only its rows from the undo copies */
+    FEATURE_AGENT_RESYNC = 16,   /* the catalog API leaves no mark for a client agent */
     FEATURE_AGENT_SECRETS = 16,  /* the catalog has the hash of each client agent's secret */
 
     FEATURE_VERSION = 16 /* of this program: the highest value above */

@@ -6,7 +6,7 @@
 #include "registry/cluster.h"
 
 static const char *const state_names[] = {
-    [REG_ERASURE_UNSUPPORTED] = "unsupported", [REG_ERASURE_RUNNING] = "running",
+    [REG_ERASURE_RUNNING] = "running",
     [REG_ERASURE_NO_SPACE] = "no-space",       [REG_ERASURE_FAILED] = "failed",
     [REG_ERASURE_UNREACHABLE] = "unreachable", [REG_ERASURE_COMPLETE] = "complete",
 };

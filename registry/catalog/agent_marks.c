@@ -17,11 +17,6 @@ uint64_t reg_mark_entry(bool is_service, struct slice id)
     return hash64_mix(hash64(hash64_mix(HASH64_INIT + is_service), id));
 }
 
-uint64_t reg_mark_conditional(uint64_t entry)
-{
-    return hash64_mix(~entry);
-}
-
 void reg_marks_read(struct reg_reader *rd, struct slice node_id, struct buf *out)
 {
     struct key room;
@@ -74,7 +69,7 @@ static void marks_put(struct reg *r,
     buf_put_u64(&mark, hash);
     (void)expiring_key(&key, &marks_set, node.id, buf_slice(&mark));
     buf_reset(&mark);
-    buf_put_u64(&mark, is_conditional ? reg_mark_conditional(hash) : hash);
+    buf_put_u64(&mark, is_conditional ? hash64_mix(~hash) : hash);
     buf_put_u64(&mark, r->state.index);
     buf_put_u8(&mark, (uint8_t)action);
     stored_must(buf_ok(&mark) ? 0 : E_NOMEM, "mark");
@@ -89,7 +84,9 @@ void agent_marks_add(struct reg *r, const struct reg_deregister *entry, enum reg
 
 void agent_marks_add_conditional(struct reg *r, const struct reg_deregister *entry)
 {
-    marks_put(r, entry, REG_MARK_DEREGISTERED, true);
+    if (r->feature_version < FEATURE_AGENT_RESYNC) {
+        marks_put(r, entry, REG_MARK_DEREGISTERED, true);
+    }
 }
 
 void agent_marks_expire(struct reg *r)

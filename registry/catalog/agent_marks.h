@@ -4,8 +4,7 @@
  * unexpected record is no evidence of an undo either. Both actions therefore leave a mark. Each
  * entry has at most one, and an agent's own commands leave none.
  *
- * The catalog API leaves a *conditional* mark. It applies only if the agent was connected at its
- * index.
+ * The catalog API leaves no mark, so the agent registers such an entry again, as in Consul.
  *
  * Marks belong to a node ID, and outlive the node. They identify an entry by a hash, because other
  * agents that subscribe to the node receive them too. */
@@ -26,8 +25,6 @@ struct reg_mark {
 };
 
 uint64_t reg_mark_entry(bool is_service, struct slice id);
-/* Returns reg_mark.entry for the conditional mark of @entry. */
-uint64_t reg_mark_conditional(uint64_t entry);
 /* Appends the encoded marks of a node to @out. Call it in a read transaction. */
 void reg_marks_read(struct reg_reader *rd, struct slice node_id, struct buf *out);
 /* Decodes the next mark. Returns false at the end, or if the input is invalid. */
@@ -39,7 +36,8 @@ bool reg_marks_next(struct rd *in, struct reg_mark *out);
 void agent_marks_add(struct reg *r,
                      const struct reg_deregister *entry,
                      enum reg_mark_action action);
-/* Likewise for a deletion through the catalog API. */
+/* Before FEATURE_AGENT_RESYNC, a deletion through the catalog API leaves a mark with another hash,
+ * which only the previous release reads. */
 void agent_marks_add_conditional(struct reg *r, const struct reg_deregister *entry);
 /* Deletes some expired marks. Call it once for each log entry. */
 void agent_marks_expire(struct reg *r);

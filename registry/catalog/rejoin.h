@@ -10,8 +10,8 @@
 
 /* Saves the state of @node if it is a client agent. Call it before the node is removed. */
 void rejoin_save(struct reg *r, const struct reg_node *node);
-/* Saves the maintenance of an instance before the catalog API deletes it. Only the agent knows
- * whether the deletion is final, so the maintenance returns only with REG_REG_KEPT_BY_AGENT. */
+/* Saves the maintenance of an instance before the catalog API deletes it. It returns with
+ * REG_REG_KEPT_BY_AGENT, and not with a new registration. */
 void rejoin_save_instance(struct reg *r, struct slice node, struct slice service_id);
 /* Saves an operator's maintenance of an instance that was deregistered at its agent while that was
  * disconnected. The next registration at the agent restores it. */

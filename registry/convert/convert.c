@@ -14,6 +14,7 @@
 #include "registry/machine/command_type.h"
 #include "registry/machine/machine.h"
 #include "registry/routes/routes.h"
+#include "registry/snapshot/restore.h"
 #include "registry/storage/mapping.h"
 
 enum { TRANSACTION_ENTRIES = 64 };
@@ -110,6 +111,7 @@ int reg_convert_finish(struct reg *store,
     store_begin(store);
     store->feature_version = MAX(feature_version_stored(store->tx), (uint8_t)FEATURE_FLOOR);
     feature_version_store(store);
+    restore_drop_staged(store);
     routes_merge_all_later(store);
     reg_commit(store);
     return reg_checkpoint(store, raft_index, raft_term, e);

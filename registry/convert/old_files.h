@@ -1,4 +1,4 @@
-/* The state files of data format 1. For registry/convert/ only. */
+/* The state files of data format 1. */
 #ifndef REGISTRY_CONVERT_OLD_FILES_H_
 #define REGISTRY_CONVERT_OLD_FILES_H_
 

@@ -119,7 +119,6 @@ struct reg {
     atomic_uint_fast64_t measured_size;      /* capacity_last_measured() */
     pthread_mutex_t hash_lock;               /* protects the next two fields */
     struct reg_state_marks hashes_published; /* reg_state_marks() */
-    uint64_t hash_proposed;                  /* the highest mark proposed or seen in the log */
     pthread_mutex_t readers_lock;            /* protects the next two fields */
     struct list readers;
     struct list check_listeners; /* registered.h */

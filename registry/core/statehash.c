@@ -6,11 +6,9 @@
  */
 #include "registry/core/statehash.h"
 
-#include <inttypes.h>
 #include <string.h>
 
 #include "base/hash.h"
-#include "base/log/log.h"
 #include "registry/core/state.h"
 
 static uint64_t mix(uint64_t h, uint64_t v)
@@ -94,34 +92,6 @@ void state_hash_touch(struct state_hash *h, uint64_t key)
 
 /* ---- through the log ---- */
 
-static void put_command(struct buf *cmd, const struct state_mark *m)
-{
-    size_t at = reg_command_begin(cmd, REG_CMD_STATE_HASH);
-    buf_put_u8(cmd, REG_HASH_VERSION);
-    buf_put_u64(cmd, m->raft_index);
-    buf_put_u64(cmd, m->hash);
-    reg_command_end(cmd, at);
-}
-
-/* A mismatch does not show which server is wrong, so raft/ lets the majority decide. */
-static void compare(struct reg *r, struct state_mark leader)
-{
-    for (int i = 0; i < REG_HASH_MARKS; i++) {
-        const struct state_mark *m = &r->state.hash.marks[i];
-        if (m->raft_index == leader.raft_index && m->hash != 0 && leader.hash != 0 &&
-            m->hash != leader.hash) {
-            log_warn("registry",
-                     "The state hash differs from the one that the leader recorded: "
-                     "raft_index=%" PRIu64 " local_hash=%016" PRIx64 " leader_hash=%016" PRIx64,
-                     leader.raft_index, m->hash, leader.hash);
-            pthread_mutex_lock(&r->hash_lock);
-            r->hashes_published.mismatch = leader;
-            r->hashes_published.mismatch_after = r->state.raft_index;
-            pthread_mutex_unlock(&r->hash_lock);
-        }
-    }
-}
-
 int state_claim_decode(struct slice body, struct state_claim *c)
 {
     struct rd in = rd_of(body);
@@ -135,9 +105,6 @@ void apply_state_hash(struct reg *r, const struct state_claim *c, struct reg_res
 {
     (void)out; /* the result must be equal on all servers */
     struct state_hash *h = &r->state.hash;
-    if (c->version == REG_HASH_VERSION) {
-        compare(r, c->mark);
-    }
     h->checked = c->mark.raft_index > h->checked ? c->mark.raft_index : h->checked;
 }
 
@@ -145,9 +112,6 @@ void state_hash_publish(struct reg *r)
 {
     pthread_mutex_lock(&r->hash_lock);
     memcpy(r->hashes_published.marks, r->state.hash.marks, sizeof r->state.hash.marks);
-    if (r->state.hash.checked > r->hash_proposed) {
-        r->hash_proposed = r->state.hash.checked;
-    }
     pthread_mutex_unlock(&r->hash_lock);
 }
 
@@ -157,20 +121,4 @@ void reg_state_marks(struct reg *r, struct reg_state_marks *out)
     *out = r->hashes_published;
     pthread_mutex_unlock(&r->hash_lock);
     out->version = REG_HASH_VERSION;
-}
-
-bool reg_state_hash_due(struct reg *r, struct buf *cmd)
-{
-    bool due = false;
-    pthread_mutex_lock(&r->hash_lock);
-    for (int i = 0; i < REG_HASH_MARKS && !due; i++) {
-        const struct state_mark *m = &r->hashes_published.marks[i];
-        due = m->hash != 0 && m->raft_index > r->hash_proposed;
-        if (due) {
-            put_command(cmd, m);
-            r->hash_proposed = m->raft_index;
-        }
-    }
-    pthread_mutex_unlock(&r->hash_lock);
-    return due;
 }

@@ -4,7 +4,7 @@
  * While entries are applied a chain is kept over them and over what they did: type, result, the
  * registry index and every announcement of each command. It begins anew behind each multiple of
  * REG_HASH_EVERY in the Raft index, and its value there is remembered as a mark. The servers
- * compare their marks (raft/membership/divergence.c). The leader also writes its marks to the log.
+ * compare their marks (raft/membership/divergence.c).
  *
  * It depends on the entries alone: not on how they are grouped into commits, nor on restarts; it is
  * stored with the state. What commands touch, and reg_watch_key(), is part of it: a change there
@@ -49,13 +49,13 @@ void state_hash_command(struct state_hash *h, uint8_t type, const struct reg_res
 /* It announced this watch key. */
 void state_hash_touch(struct state_hash *h, uint64_t key);
 
-/* REG_CMD_STATE_HASH: a mark of the leader's, which made it as @version does. */
+/* REG_CMD_STATE_HASH: a mark that a leader of the previous release wrote, or an empty command. */
 struct state_claim {
     uint8_t version;
     struct state_mark mark;
 };
 int state_claim_decode(struct slice body, struct state_claim *c); /* 0 or E_CORRUPT */
-/* Records a mismatch for reg_state_marks(). */
+/* Stores the index of the mark, as the previous release does. */
 void apply_state_hash(struct reg *r, const struct state_claim *c, struct reg_result *out);
 /* Let reg_state_marks() see what was committed. */
 void state_hash_publish(struct reg *r);

@@ -44,15 +44,9 @@ struct state_mark {
 struct reg_state_marks {
     uint8_t version;                         /* hashes of different versions are not comparable */
     struct state_mark marks[REG_HASH_MARKS]; /* as of the last commit; the newest is last */
-    struct state_mark mismatch; /* the latest hash in the log that differs from this server's */
-    uint64_t mismatch_after;    /* the entry that was applied before it */
 };
 
 /* Gets the latest state hashes. */
 void reg_state_marks(struct reg *r, struct reg_state_marks *out);
-/* Appends a command for the oldest hash that was not proposed yet, which all servers compare with
- * their own. Returns false if there is none. The leader calls it until then, and again after each
- * REG_HASH_EVERY entries. */
-bool reg_state_hash_due(struct reg *r, struct buf *cmd);
 
 #endif

@@ -52,6 +52,8 @@ bool aside_end(struct reg *r, const struct reg_restore *c, struct reg_result *ou
 /* Before an entry is applied, with what came before it in the transaction. One that begins or ends
  * a restore gets a transaction of its own: only there may tables change places, and be others. */
 void restore_before_entry(struct reg *r, struct slice entry);
+/* Deletes the staged rows of a restore that has no shadow tables. Only the converter meets them. */
+void restore_drop_staged(struct reg *r);
 /* After an entry: forget a restore that nobody goes on with. */
 void restore_reap(struct reg *r);
 

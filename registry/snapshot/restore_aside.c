@@ -123,6 +123,14 @@ static void aside_forget(struct reg *r)
     r->snapshot->untidy = true;
 }
 
+void restore_drop_staged(struct reg *r)
+{
+    struct aside a;
+    if (!aside_get(r->tx, &a)) {
+        tx_clear(r->tx, T_STAGE);
+    }
+}
+
 void aside_begin(struct reg *r,
                  const struct reg_restore *c,
                  uint8_t options,

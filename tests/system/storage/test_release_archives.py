@@ -6,6 +6,7 @@ import pytest
 
 from tests.support import releases
 from tests.support.harness import until
+from tests.system.client_agents.registrations import pretend_reboot
 from tests.system.storage import archives
 from tests.system.storage.archived_servers import (
     VERSION_OF_PROGRAM,
@@ -23,6 +24,7 @@ from tests.system.storage.archived_servers import (
 pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("network")]
 
 RELEASES = list(archives.FEATURE_VERSIONS)
+CHECK_RESULTS = r"/v1/agent/checks\.service:\w+\.(Status|Output):"  # a reboot discards them
 ROUTE_INDEXES = r"/v1/routes\[\d+\]\.(Create|Modify)Index:"  # a restore merges the routes again
 
 
@@ -68,8 +70,10 @@ def test_data_directories(disk_path, server, release, kind, ending):
         assert digests(original) == {k: v for k, v in files if k.startswith(("raft/", "state/"))}
     if "agent" in responses:
         agent = create_node(server, "agent", len(servers), directory)
+        agent.data_dir = directory / "agent"
+        pretend_reboot(agent)  # on the host that recorded the archive
         agent.start()
-        assert_responses(agent, responses["agent"])
+        assert_responses(agent, responses["agent"], f"{VERSION_OF_PROGRAM}|{CHECK_RESULTS}")
         until("the agent's instance", lambda: servers[0].get("/v1/catalog/service/cache"))
         agent.kill()
 

@@ -105,18 +105,14 @@ static uint64_t mark_of(struct test_store *s, uint64_t raft_index)
     struct reg_state_marks marks;
     reg_state_marks(s->reg, &marks);
     assert_int_equal(marks.marks[REG_HASH_MARKS - 1].raft_index, raft_index);
-    assert_int_equal(marks.mismatch.raft_index, 0);
     return marks.marks[REG_HASH_MARKS - 1].hash;
 }
 
 static void a_short_log_has_no_hash(void **state)
 {
     (void)state;
-    struct buf cmd = BUF_INIT;
     run_log(&A, EVERY - 1, 10);
     assert_int_equal(mark_of(&A, 0), 0);
-    assert_false(reg_state_hash_due(A.reg, &cmd));
-    assert_int_equal(cmd.len, 0);
     run_log(&A, EVERY + 1, 10);
     assert_int_not_equal(mark_of(&A, EVERY), 0);
 }
@@ -197,44 +193,17 @@ static void an_installed_state_brings_its_hash(void **state)
     assert_int_equal(mark_of(&A, 2 * EVERY), mark_of(&B, 2 * EVERY));
 }
 
-static void each_hash_is_proposed_once_the_oldest_first(void **state)
-{
-    (void)state;
-    struct buf cmd = BUF_INIT;
-    run_log(&A, 2 * EVERY + 2, 100);
-    assert_true(reg_state_hash_due(A.reg, &cmd));
-    run_log(&B, 2 * EVERY + 2, 50);
-    struct buf again = BUF_INIT;
-    buf_add_slice(&again, buf_slice(&cmd));
-    assert_int_equal(test_store_apply(&B, &again, 0).status, 0); /* it came through the log */
-    assert_int_equal(test_store_apply(&A, &cmd, 0).status, 0);
-    assert_true(reg_state_hash_due(A.reg, &cmd));
-    assert_true(reg_state_hash_due(B.reg, &again)); /* should it lead now */
-    assert_true(slice_eq(buf_slice(&cmd), buf_slice(&again)));
-    assert_false(reg_state_hash_due(A.reg, &cmd));
-    test_store_apply(&A, &cmd, 0);
-    test_store_reopen(&A, true);
-    buf_reset(&cmd);
-    assert_false(reg_state_hash_due(A.reg, &cmd));
-    buf_fini(&cmd);
-    buf_fini(&again);
-}
-
-/* Applies the log up to the end of a window, with one entry replaced, and then the hash of A. */
-static void follow(uint64_t bad_index, void (*make_bad)(struct buf *entry), const struct buf *cmd)
+/* Applies the log up to the end of a window, with one entry replaced. */
+static void follow(uint64_t bad_index, void (*make_bad)(struct buf *entry))
 {
     struct buf entry = BUF_INIT;
-    struct buf copy = BUF_INIT;
     run_log(&B, bad_index - 1, 100);
     if (make_bad != NULL) {
         make_bad(&entry);
         apply(&B, bad_index, &entry);
     }
     run_log(&B, EVERY + 5, 100);
-    buf_add_slice(&copy, buf_slice(cmd));
-    test_store_apply(&B, &copy, 0);
     buf_fini(&entry);
-    buf_fini(&copy);
 }
 
 static void other_value(struct buf *entry)
@@ -244,34 +213,29 @@ static void other_value(struct buf *entry)
     reg_batch_end(entry, 1);
 }
 
-static void another_entry_is_recorded_as_a_mismatch(void **state)
+static void another_entry_gives_another_hash(void **state)
 {
     (void)state;
-    struct buf cmd = BUF_INIT;
     run_log(&A, EVERY + 5, 100);
-    assert_true(reg_state_hash_due(A.reg, &cmd));
     static const struct {
         const char *name;
         uint64_t index;
         void (*bad)(struct buf *entry);
-        uint64_t mismatch;
+        bool differs;
     } cases[] = {
-        {"the same log", 10, NULL, 0},
-        {"another entry early", 1, other_value, EVERY},
-        {"another entry late", EVERY - 1, other_value, EVERY},
-        {"another entry, of the next window", EVERY + 2, other_value, 0},
+        {"the same log", 10, NULL, false},
+        {"another entry early", 1, other_value, true},
+        {"another entry late", EVERY - 1, other_value, true},
+        {"another entry, of the next window", EVERY + 2, other_value, false},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct reg_state_marks marks;
-        follow(cases[i].index, cases[i].bad, &cmd);
-        reg_state_marks(B.reg, &marks);
-        if (marks.mismatch.raft_index != cases[i].mismatch) {
+        follow(cases[i].index, cases[i].bad);
+        if ((mark_of(&B, EVERY) != mark_of(&A, EVERY)) != cases[i].differs) {
             fail_msg("%s", cases[i].name);
         }
         test_store_close(&B);
         test_store_open(&B);
     }
-    buf_fini(&cmd);
 }
 
 static void put_hash(struct buf *cmd, uint8_t version, uint64_t raft_index, uint64_t hash)
@@ -283,7 +247,7 @@ static void put_hash(struct buf *cmd, uint8_t version, uint64_t raft_index, uint
     reg_command_end(cmd, at);
 }
 
-static void what_cannot_be_compared_is_passed_over(void **state)
+static void a_hash_command_of_the_previous_release_is_accepted(void **state)
 {
     (void)state;
     struct buf cmd = BUF_INIT;
@@ -378,9 +342,8 @@ int main(void)
         T(more_than_a_commit_can_list_makes_no_difference),
         T(restarts_change_nothing),
         T(an_installed_state_brings_its_hash),
-        T(each_hash_is_proposed_once_the_oldest_first),
-        T(another_entry_is_recorded_as_a_mismatch),
-        T(what_cannot_be_compared_is_passed_over),
+        T(another_entry_gives_another_hash),
+        T(a_hash_command_of_the_previous_release_is_accepted),
         cmocka_unit_test(a_row_of_before_there_was_a_hash_is_read),
         cmocka_unit_test(a_row_comes_back_as_it_was_and_never_when_cut),
         cmocka_unit_test(a_window_that_was_not_seen_whole_has_no_hash),

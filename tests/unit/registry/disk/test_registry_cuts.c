@@ -339,58 +339,6 @@ static void nothing_is_missing_after_a_power_cut(void **state)
     assert_true(Holes > 0);
 }
 
-/* ---- files of older versions ---- */
-
-static unsigned Calls_left;
-
-static void die_in_time(void)
-{
-    if (Calls_left-- == 0) {
-        _exit(0);
-    }
-}
-
-/* In a process of its own: open the store, and die at the call @n. True: it got to the end. */
-static bool die_while_opening(const char *dir, unsigned n)
-{
-    int status;
-    pid_t pid = fork();
-    assert_true(pid >= 0);
-    if (pid == 0) {
-        struct reg *r;
-        const struct reg_options o = {.dir = dir, .map_size = (uint64_t)1 << 28};
-        Calls_left = n;
-        cuts_watch(dir, die_in_time);
-        _exit(reg_open(&r, &o, NULL) == 0 ? 1 : 2);
-    }
-    assert_int_equal(waitpid(pid, &status, 0), pid);
-    assert_true(WIFEXITED(status) && WEXITSTATUS(status) < 2);
-    return WEXITSTATUS(status) == 1;
-}
-
-static void an_old_state_survives_a_kill_at_any_step_of_taking_it_over(void **state)
-{
-    (void)state;
-    bool ended = false;
-    for (unsigned n = 0; !ended; n++) {
-        struct test_store s = {.raft_index = 0};
-        struct reg_kv e;
-        test_store_open(&s);
-        (void)test_put(&s, "k", "kept");
-        test_store_make_old(&s);
-        ended = die_while_opening(s.dir, n);
-        test_store_reopened(&s);
-        reg_read_begin(s.rd);
-        bool there = reg_kv_find(s.rd, slice_str("k"), &e) && slice_is(e.value, "kept");
-        reg_read_end(s.rd);
-        if (!there) {
-            fail_msg("lost when killed at call %u", n);
-        }
-        test_store_close(&s);
-        assert_true(n < 1000);
-    }
-}
-
 /* ---- copies ---- */
 
 /* Some pages of the copy's data file are lost, or rubbish. */
@@ -470,7 +418,6 @@ static int teardown(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_old_state_survives_a_kill_at_any_step_of_taking_it_over),
         cmocka_unit_test_setup_teardown(a_copy_with_damaged_pages_is_whole_or_refused, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(nothing_is_missing_after_a_power_cut, setup, teardown),

@@ -18,6 +18,7 @@
 
 #include "base/rand.h"
 #include "registry/batch.h"
+#include "registry/convert/old_files.h"
 #include "registry/disk/checkpoint.h"
 #include "registry/disk/disk.h"
 #include "registry/disk/storage_private.h"
@@ -208,6 +209,7 @@ static void a_short_file_of_data_format_1_is_adopted(void **state)
     test_store_make_old(&S);
     (void)snprintf(path, sizeof path, "%s/live/data.mdb", S.dir);
     assert_int_equal(truncate(path, written), 0);
+    assert_int_equal(old_files_adopt(S.dir, NULL), 0);
     test_store_reopened(&S);
     assert_all_keys();
 }

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "base/err.h"
+#include "registry/convert/old_files.h"
 #include "registry/prepared/prepared.h"
 #include "registry/storage/tables.h"
 #include "tests/support/store.h"
@@ -216,6 +217,7 @@ static void checks_that_an_older_version_deleted_mirror_nothing(void **state)
     tx_clear(tx, T_CHECKS);
     tx_write_commit(tx);
     tables_unref(t);
+    assert_int_equal(old_files_adopt(S.dir, NULL), 0);
     test_store_reopened(&S);
     create(ID_A, "lock", NULL);
     assert_true(session_there(ID_A));

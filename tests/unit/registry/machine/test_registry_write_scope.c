@@ -84,22 +84,6 @@ static void the_next_holder_on_another_server_stays(void **state)
     check_replacement("10.0.0.2", REG_REG_UNIQUE_ID);
 }
 
-static void an_older_server_gets_the_signed_command_without_its_scope(void **state)
-{
-    (void)state;
-    char head[5];
-    struct buf plain = BUF_INIT;
-    struct buf scoped = registration("one", "blog", "10.0.0.1", 0);
-    reg_command_sign(&scoped, &(struct reg_author){.server = SLICE_LIT("one")});
-    buf_add_slice(&plain, buf_slice(&scoped));
-    assert_true(authorize(&scoped) && scoped.len > plain.len);
-    const struct slice body = write_scope_strip(buf_slice(&scoped), head);
-    assert_memory_equal(head, plain.p, sizeof head);
-    assert_true(slice_eq(body, slice_from(buf_slice(&plain), sizeof head)));
-    buf_fini(&plain);
-    buf_fini(&scoped);
-}
-
 static void a_scope_that_is_larger_than_its_command_is_corrupt(void **state)
 {
     (void)state;
@@ -115,7 +99,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_next_holder_on_another_server_stays),
-        cmocka_unit_test(an_older_server_gets_the_signed_command_without_its_scope),
         cmocka_unit_test(a_scope_that_is_larger_than_its_command_is_corrupt),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);

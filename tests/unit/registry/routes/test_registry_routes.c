@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "registry/batch.h"
+#include "registry/convert/old_files.h"
 #include "registry/core/state.h"
 #include "registry/machine/machine.h"
 #include "registry/routes/route.h"
@@ -358,6 +359,7 @@ static void a_file_that_never_had_routes_gets_them_when_it_is_opened(void **stat
     tx_write_commit(tx);
     assert_routes("");
     test_store_make_old(&S);
+    assert_int_equal(old_files_adopt(S.dir, NULL), 0);
     test_store_reopened(&S);
     assert_routes("z /z x0, x /x x1");
     assert_errors(
