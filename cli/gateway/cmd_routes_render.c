@@ -1,12 +1,10 @@
 /* routes render, which renders once or keeps a gateway up to date (gateway_watch.h). */
 #include <string.h>
-#include <unistd.h>
 
 #include "api/gateways/formats/formats.h"
 #include "cli/child_posix.h"
 #include "cli/gateway/gateway_flags.h"
 #include "cli/gateway/gateway_watch.h"
-#include "cli/gateway/legacy_ca_file.h"
 #include "cli/gateway/own_config.h"
 #include "cli/request.h"
 #include "cli/terminal.h"
@@ -17,7 +15,6 @@ struct render_values {
     const char *zone, *trusted_proxies, *stream_close_delay;
     const char *merge, *out, *check, *timeout, *share, *after;
     bool watch;
-    bool ca_file_ambiguous; /* not a flag: -ca-file verifies the server, but may mean upstreams */
 };
 
 #define ROW(flag, kind, member, value, help) \
@@ -215,46 +212,6 @@ static int check_usage(struct cli_call *call)
     return 0;
 }
 
-/* Determines the use of -ca-file. With -watch, waits for a server as the watch itself does. */
-static enum ca_file_use await_ca_file_use(const struct http_flag_values *http, bool watch)
-{
-    enum { RETRY_S = 1, ATTEMPTS_PER_MESSAGE = 60 };
-    for (unsigned attempt = 0;; attempt++) {
-        struct errmsg e;
-        const enum ca_file_use use = legacy_ca_file_use(http, &e);
-        if (use == CA_FILE_UNDECIDED && attempt % ATTEMPTS_PER_MESSAGE == 0) {
-            (void)cli_error("Error rendering routes: %s", e.text);
-        }
-        if (use != CA_FILE_UNDECIDED || !watch) {
-            return use;
-        }
-        (void)sleep(RETRY_S);
-    }
-}
-
-static bool render_prepare(struct cli_call *call, struct http_flag_values *http)
-{
-    struct render_values *v = call->values;
-    if (check_usage(call) != 0) {
-        return false;
-    }
-    if (http->ca_file == NULL || v->upstream_ca_file != NULL) {
-        return true;
-    }
-    const enum ca_file_use use = await_ca_file_use(http, v->watch);
-    if (use == CA_FILE_FOR_UPSTREAMS) {
-        (void)cli_error(
-            "Warning: -ca-file=%s does not verify the Rollcall server, so it is used for the "
-            "gateway's HTTPS upstreams. This use is deprecated: rename the flag to "
-            "-upstream-ca-file.",
-            http->ca_file);
-        v->upstream_ca_file = http->ca_file;
-        http->ca_file = NULL;
-    }
-    v->ca_file_ambiguous = use == CA_FILE_FOR_SERVER;
-    return use != CA_FILE_UNDECIDED;
-}
-
 /* ---- running ---- */
 
 static int render_print(struct cli_request *q, struct gateway_limits *limits)
@@ -262,9 +219,6 @@ static int render_print(struct cli_request *q, struct gateway_limits *limits)
     const struct render_values *v = q->call->values;
     struct buf *text = &q->response.body;
     struct errmsg e;
-    if (v->ca_file_ambiguous) {
-        (void)legacy_ca_file_warn_if_ambiguous(q);
-    }
     if (route_feed_render(q, NULL, NULL, &e) != 0 || own_config_merge(v->merge, text, &e) != 0) {
         return cli_error("Error rendering routes: %s", e.text);
     }
@@ -277,6 +231,9 @@ static int render_print(struct cli_request *q, struct gateway_limits *limits)
 static int render_run(struct cli_call *call)
 {
     const struct render_values *v = call->values;
+    if (check_usage(call) != 0) {
+        return 1;
+    }
     struct cli_request *q = render_request(call);
     struct gateway_watch w = {
         .query = q,
@@ -287,7 +244,6 @@ static int render_run(struct cli_call *call)
                  .own_file = v->merge,
                  .lists_instances = format_lists_instances(call->args[0], v->endpoints)},
         .limits = {.format = call->args[0], .endpoints = v->endpoints},
-        .ca_file_ambiguous = v->ca_file_ambiguous,
         .command = call->args + 1,
         .n_command = call->n_args - 1};
     if (!render_parse_check(call, &w.file) ||
@@ -310,7 +266,7 @@ static int render_run(struct cli_call *call)
 const struct cli_command cli_routes_render = {
     .name = "routes render",
     .args = "[options] FORMAT [COMMAND...]",
-    .max_args = CLI_UNLIMITED, /* render_prepare() needs the format, and checks for it */
+    .max_args = CLI_UNLIMITED, /* check_usage() checks for the format */
     .synopsis = "Generate a gateway configuration from the routes",
     .help =
         "Generates the configuration for a gateway. FORMAT is apisix-json, apisix-yaml, caddy, "
@@ -325,5 +281,4 @@ const struct cli_command cli_routes_render = {
     .api = CLI_QUERY_API,
     .long_running = true,
     .run = render_run,
-    .prepare = render_prepare,
 };

@@ -5,7 +5,6 @@
 #include "base/clock.h"
 #include "base/vector.h"
 #include "cli/child_posix.h"
-#include "cli/gateway/legacy_ca_file.h"
 #include "cli/gateway/own_config.h"
 
 enum {
@@ -98,9 +97,6 @@ static enum apply_result watch_write(struct gateway_watch *w, struct buf *text, 
     if (w->rejected.len > 0 && slice_eq(buf_slice(text), buf_slice(&w->rejected)) &&
         clock_mono_ms() < w->retry_ms) {
         return APPLY_REJECTED;
-    }
-    if (w->ca_file_ambiguous) {
-        w->ca_file_ambiguous = !legacy_ca_file_warn_if_ambiguous(w->query);
     }
     w->was_idle = false;
     if (gateway_file_put(&w->file, buf_slice(text), e) == 0) {

@@ -16,7 +16,6 @@ struct gateway_watch {
     struct route_feed_options feed;  /* without the file and the pauses */
     char *const *command;            /* borrowed */
     int n_command;                   /* 0: the gateway needs no reload */
-    bool ca_file_ambiguous;          /* legacy_ca_file_warn_if_ambiguous() has yet to warn */
     struct gateway_file file;        /* open */
     struct gateway_limits limits;
     /* Private. */

@@ -132,7 +132,7 @@ class Scene(contextlib.ExitStack):
 
 
 def routes_render(scene):
-    flags = ["-watch", "-out=routes.conf", "-upstream-ca-file="]
+    flags = ["-watch", "-out=routes.conf"]
     return scene.run_through_proxy("routes render", *flags, "nginx")
 
 
