@@ -137,7 +137,7 @@ static void pretty_match(struct buf *out, const json_t *root)
         return;
     }
     columns_print(out, COLUMNS(route_columns), route);
-    const char *path = object_str(root, "Path"); /* an older server omits it */
+    const char *path = object_str(root, "Path");
     buf_add_str(out, "\n");
     if (route_is_closed(route)) {
         buf_add_str(out,

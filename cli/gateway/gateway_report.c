@@ -1,5 +1,5 @@
-/* Sends PUT /v1/routes/gateways/NAME. If the server is too old or denies the request, the report is
- * repeated after an hour. */
+/* Sends PUT /v1/routes/gateways/NAME. If the server rejects the report, it is repeated after an
+ * hour. */
 #include "cli/gateway/gateway_report.h"
 
 #include <stdio.h>
@@ -147,7 +147,6 @@ static unsigned report_upload(const struct gateway_report *r)
     struct cli_request *q = cli_request(r->call, "PUT", "/v1/routes/gateways/%s", r->name);
     q->body = slice_str(cli_string(body));
     q->any_status = true;
-    /* Earlier servers ignore a header, but would reject a new parameter or field. */
     struct buf *headers = cli_buf(r->call);
     buf_add_str(headers, "X-Rollcall-Each-Index: true\r\n");
     buf_add_str(headers, r->lists_instances ? "X-Rollcall-Instances: true\r\n" : "");
@@ -159,7 +158,7 @@ static unsigned report_upload(const struct gateway_report *r)
         return retry_s; /* the next request for the routes prints the error */
     }
     const int status = q->response.status;
-    if (status != 200 && status != 404 && status != 409 && status < 500) {
+    if (status != 200 && status != 409 && status < 500) {
         (void)cli_error("The server rejected the status report of gateway %s: %s%s", r->name,
                         cli_string(&q->response.body),
                         status == 403 ? "; -gateway selects another name" : "");

@@ -136,7 +136,7 @@ static bool routes_have_new_loss(const struct gateway_routes *r)
 }
 
 /* A split decides whose routes are served, so its weights and its routes must change together. An
- * operator has chosen that change. A server that lacks splits lists none. */
+ * operator has chosen that change. */
 static void routes_exempt_new_splits(struct gateway_routes *r)
 {
     if (json_object_size(r->selection.large) == 0 || r->accepted_index == 0) {

@@ -1,5 +1,5 @@
 /* A rendering does not name its services and nodes. They come from the list of routes and from the
- * format prometheus-sd, which servers of earlier releases also have. */
+ * format prometheus-sd. */
 #include "cli/gateway/inventory.h"
 
 #include "base/clock.h"

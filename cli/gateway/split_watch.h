@@ -1,6 +1,6 @@
 /* Detects changes of traffic splits, which a feed applies and reports sooner than other changes.
  *
- * A server that lacks splits, or a failed request, counts as no change. One thread. */
+ * A failed request counts as no change. One thread. */
 #ifndef CLI_GATEWAY_SPLIT_WATCH_H_
 #define CLI_GATEWAY_SPLIT_WATCH_H_
 

@@ -7,8 +7,6 @@
 #include "cli/show.h"
 #include "cli/split/split_gateways.h"
 
-#define OLD_RELEASE_HINT ". Previews need a newer release of the servers."
-
 struct preview_values {
     bool deletes, force;
     const char *format, *wait;
@@ -49,9 +47,7 @@ static bool preview_send(struct cli_request *q, const char *action)
     if (cli_try(q)) {
         return true;
     }
-    const char *hint = q->response.status == 409   ? ". -force sets the preview anyway."
-                       : q->response.status == 404 ? OLD_RELEASE_HINT
-                                                   : "";
+    const char *hint = q->response.status == 409 ? ". -force sets the preview anyway." : "";
     (void)cli_error("Error %s: %s%s", action, q->error.text, hint);
     return false;
 }

@@ -4,8 +4,6 @@
 
 #include "base/escape.h"
 
-#define OLD_RELEASE_HINT ". Splits need a newer release of the servers."
-#define LOOKUPS_HINT "-lookups needs release 0.4.0 on all servers, and a finalized upgrade."
 #define MANUAL_PREVIEW_REMARK "at the hosts of this route, " /* see route_release.c */
 
 const char *split_summary(struct cli_call *call, const char *text)
@@ -39,10 +37,10 @@ const struct cli_request *split_read(struct cli_call *call, const char *expected
 {
     struct cli_request *q = cli_get(call, "/v1/routes/split/%s", call->args[0]);
     if (!cli_try(q) && (q->response.status != 404 || q->response.index == 0)) {
-        (void)cli_error("%s: %s%s",
+        (void)cli_error("%s: %s",
                         expected != NULL ? "The split is stored, but cannot be shown"
                                          : "Error reading the split",
-                        q->error.text, q->response.status == 404 ? OLD_RELEASE_HINT : "");
+                        q->error.text);
         return NULL;
     }
     if (expected != NULL &&
@@ -65,9 +63,7 @@ static bool split_send(struct cli_call *call, const char *body, const struct spl
     if (!cli_try(q)) {
         const bool can_force =
             q->response.status == 409 && strstr(q->error.text, "follows Consul") == NULL;
-        const char *hint = can_force                   ? ". -force stores the split anyway."
-                           : q->response.status == 404 ? OLD_RELEASE_HINT
-                                                       : "";
+        const char *hint = can_force ? ". -force stores the split anyway." : "";
         (void)cli_error("Error changing the split: %s%s", q->error.text, hint);
         return false;
     }
@@ -76,19 +72,6 @@ static bool split_send(struct cli_call *call, const char *body, const struct spl
         return false;
     }
     return true;
-}
-
-/* Returns false after it has printed an error if the stored split shows that the server does not
- * know the member Lookups. Such a server would ignore it, and store the percentages. */
-static bool split_server_knows_lookups(struct cli_call *call)
-{
-    const struct cli_request *current = split_read(call, NULL);
-    if (current != NULL && current->json != NULL &&
-        json_object_get(current->json, "Lookups") == NULL) {
-        (void)cli_error("Error: the split is unchanged, because " LOOKUPS_HINT);
-        return false;
-    }
-    return current != NULL;
 }
 
 const struct cli_request *split_store(struct cli_call *call,
@@ -104,8 +87,7 @@ const struct cli_request *split_store(struct cli_call *call,
         (void)cli_error("Error: %s", err_text(E_NOMEM));
         return NULL;
     }
-    if (((lookups || groups == NULL) && !split_server_knows_lookups(call)) ||
-        !split_send(call, body, write)) {
+    if (!split_send(call, body, write)) {
         return NULL;
     }
     const struct cli_request *q =
@@ -116,12 +98,9 @@ const struct cli_request *split_store(struct cli_call *call,
     }
     if (q->json == NULL) {
         (void)split_report_conflict(call, NULL);
-    } else if (lookups) {
-        (void)cli_error(
-            "Error: the split is stored, but applies only to gateways. Either another client has "
-            "changed it, or the server has ignored the option: " LOOKUPS_HINT);
     } else {
-        (void)cli_error("Error: another client has meanwhile turned -lookups on.");
+        (void)cli_error("Error: another client has meanwhile turned -lookups %s.",
+                        lookups ? "off" : "on");
     }
     return NULL;
 }

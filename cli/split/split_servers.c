@@ -79,10 +79,6 @@ enum split_servers_result split_servers_wait(struct cli_call *call,
     const size_t mark = cli_mark(call);
     while (cli_wait_next(&wait, model)) {
         const json_t *replication = json_object_get(wait.result->json, "Replication");
-        if (replication == NULL) {
-            (void)cli_error(WAIT_FAILED "the server does not report its replication. Upgrade it.");
-            return SPLIT_SERVERS_FAILED;
-        }
         cli_release(call, mark);
         index = index < 0 ? object_int(replication, "AppliedIndex") : index;
         late = split_servers_find_late(call, json_object_get(replication, "Servers"), index,

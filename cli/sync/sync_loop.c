@@ -137,9 +137,8 @@ static int sync_adopt(struct sync *s, struct buf *text, struct errmsg *e)
     int rc = 0;
     if (config == NULL) {
         rc = err_set(e, E_PROTO, "cannot parse the generated configuration: %s", error.text);
-    } else if (json_object_del(config, "layout") != 0) {
-        rc = err_set(e, E_UNSUPPORTED, "the server does not support routes sync; upgrade it");
     } else {
+        (void)json_object_del(config, "layout"); /* it is no kind of object */
         const bool was_partial = s->reconciler.partial != NULL;
         rc = sync_mark_loss(&s->feed.inventory, config, e);
         rc = rc != 0 ? rc : reconciler_configure(&s->reconciler, config, e);
