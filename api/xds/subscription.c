@@ -8,7 +8,6 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "registry/core/store.h"
-#include "registry/feature.h"
 
 enum {
     BATCH_SIZE = 256 * 1024, /* a response of this size gets no further assignment */
@@ -120,15 +119,13 @@ static void subscription_count_lookup(const struct subscription *subscription)
     if (subscription_is_denied(subscription) || service.len == 0) {
         return;
     }
-    /* An older server rejects a report with DEMAND_XDS. */
-    const bool is_known = reg_feature_version(all->context->server->store) >= FEATURE_XDS_CONSUMERS;
     demand_count(all->context->reader,
                  &(struct demand_read){.subject = demand_subject(DEMAND_SERVICE, service),
                                        .service = service,
                                        .address = all->client->address,
                                        .accessor = has_token ? who->accessor : NULL,
                                        .node = all->context->server->node,
-                                       .way = is_known ? DEMAND_XDS : DEMAND_HTTP,
+                                       .way = DEMAND_XDS,
                                        .origin = DEMAND_FROM_CLIENT,
                                        .now_s = clock_wall_ns() / INT64_C(1000000000)});
 }
