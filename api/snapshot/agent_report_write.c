@@ -8,7 +8,6 @@
 #include "api/snapshot/agent_report.h"
 #include "base/clock.h"
 #include "base/log/problems.h"
-#include "registry/feature.h"
 
 enum { NS_PER_MS = 1000000 };
 
@@ -111,15 +110,10 @@ static void snapshot_agent_store(struct api_req *r)
     buf_printf(key, SNAPSHOT_AGENT_PREFIX "%.*s", SLICE_ARGS(r->tail));
     reg_read_begin(r->reader);
     const struct acl *caller = reg_read_as(r->reader, NULL);
-    const bool is_enabled = reg_reader_feature_version(r->reader) >= FEATURE_SNAPSHOT_AGENTS;
     update_own_report(&update, buf_slice(key));
     snapshot_agent_reports_each(r->reader, update_other_report, &update);
     (void)reg_read_as(r->reader, caller);
     reg_read_end(r->reader);
-    if (!is_enabled) {
-        api_reply_error(r, 409, "A snapshot agent cannot report yet: " FEATURE_HINT);
-        return;
-    }
     if (update.others >= SNAPSHOT_AGENTS_MAX && update.report.modify_index == 0) {
         api_reply_error(r, 507,
                         "The limit of %d snapshot agents has been reached. Delete the keys of "

@@ -27,7 +27,7 @@ struct buf *envoy_cluster_name(const struct gateway_plan *plan, const struct pla
 /* Writes a ConfigSource that polls Rollcall. @delay is a duration such as "1s". */
 void envoy_put_config_source(struct json *j, const char *delay);
 
-/* Each version has this part once FEATURE_ENVOY_ORDER is active. */
+/* Each version has this part, which servers at FEATURE_FLOOR expect in a poll. */
 #define ENVOY_ORDERED "-ordered"
 
 /* A version of the clusters has this part if Envoy had no earlier routes than those of its index.
@@ -37,10 +37,9 @@ void envoy_put_config_source(struct json *j, const char *delay);
 /* One request of an Envoy. */
 struct envoy_poll {
     struct api_req *r;
-    struct slice version;         /* that Envoy has; empty if it is starting */
-    uint64_t running;             /* the index in that version, or 0 */
+    uint64_t running;             /* the index in the version that Envoy has, or 0 */
     uint64_t running_routes;      /* the lowest index that its routes can have; 0 if unknown */
-    bool has_report;              /* that index comes from a report, not from @version */
+    bool has_report;              /* that index comes from a report, not from that version */
     const bool *lost_places;      /* see route_access.h; may be NULL */
     struct hash_map restrictions; /* of the current routes (envoy_names.h) */
     const char *marker;           /* see envoy_names.h; may be NULL */
@@ -54,9 +53,6 @@ void envoy_render_cluster_update(const struct envoy_poll *poll,
 /* Appends a text that changes when the retention of such clusters ends, and when Envoy confirms the
  * current routes. */
 void envoy_add_cluster_version(const struct envoy_poll *poll, struct buf *version);
-/* Returns the delay with which the listener polls for routes. Envoy has the listener @current.
- * Unless @version is NULL, appends a text that changes with the delay. */
-const char *envoy_route_delay(struct api_req *r, struct slice current, struct buf *version);
 
 enum envoy_route_step {
     ENVOY_UPDATE,     /* Envoy accepts the routes once it has their clusters */

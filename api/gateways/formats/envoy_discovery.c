@@ -201,10 +201,10 @@ static void discovery_render_endpoints(struct gateway_plan *plan, struct buf *ou
 
 static void discovery_render_listener(struct gateway_plan *plan, struct buf *out)
 {
-    const struct envoy_poll *poll = plan->format->user;
     struct json j = json_to(out);
     json_emit(&j, "{@type:?", J(ENVOY_LISTENER));
-    envoy_put_listener(plan, &j, envoy_route_delay(poll->r, poll->version, NULL));
+    /* Envoy confirms routes with its next poll, after up to twice this delay. */
+    envoy_put_listener(plan, &j, "0.4s");
     json_obj_end(&j);
 }
 
@@ -358,8 +358,7 @@ static struct slice discovery_version_of(struct api_req *r, const struct resourc
     buf_add_u64(b, res.index);
     buf_add_char(b, '-');
     buf_add_str(b, r->server->revision);
-    const bool is_ordered = reg_reader_feature_version(r->reader) >= FEATURE_ENVOY_ORDER;
-    buf_add_str(b, is_ordered ? ENVOY_ORDERED : "");
+    buf_add_str(b, ENVOY_ORDERED);
     buf_add_str(b, has_peers ? "-shared" : ""); /* the index can stay when the last peer leaves */
     struct reg_kv split;
     if (is_for_one && route_split_entry(r->reader, service, &split)) {
@@ -371,12 +370,9 @@ static struct slice discovery_version_of(struct api_req *r, const struct resourc
         buf_printf(b, "-%016llx", (unsigned long long)hash64(0, zone));
     }
     if (type->format.render == discovery_render_clusters) {
-        struct envoy_poll poll = {r, api_value(r, "version"),
-                                  .running = discovery_running_index(r)};
+        struct envoy_poll poll = {r, .running = discovery_running_index(r)};
         discovery_find_running_routes(&poll);
         envoy_add_cluster_version(&poll, b);
-    } else if (type->format.render == discovery_render_listener) {
-        (void)envoy_route_delay(r, api_value(r, "version"), b);
     }
     return buf_slice(b);
 }
@@ -436,7 +432,7 @@ static void discovery_render(struct api_req *r, struct buf *out)
                                            : ENVOY_UPDATE;
     format.render = step == ENVOY_FORCE ? discovery_render_overdue_routes : format.render;
     format.checks_scopes = discovery_lacks_scopes_filter(r, type) ? format_checks_no_scopes : NULL;
-    struct envoy_poll poll = {r, current, running, .lost_places = access.lost_places};
+    struct envoy_poll poll = {r, running, .lost_places = access.lost_places};
     if (format.render == discovery_render_clusters) {
         discovery_find_running_routes(&poll);
     }

@@ -76,7 +76,7 @@ void envoy_hash_restrictions(struct api_req *r,
                              const struct route_table *table,
                              struct hash_map *hashes)
 {
-    if (table == NULL || reg_reader_feature_version(r->reader) < FEATURE_ENVOY_ORDER) {
+    if (table == NULL) {
         return;
     }
     struct hash_map last = {0};
@@ -140,9 +140,6 @@ const char *envoy_marker_name(struct api_req *r,
                               const struct route_table *table,
                               struct hash_map *hashes)
 {
-    if (reg_reader_feature_version(r->reader) < FEATURE_ENVOY_ORDER) {
-        return NULL;
-    }
     struct hash_map aliases = {0};
     struct buf *name = api_buf(r);
     uint64_t sum = 0;

@@ -18,7 +18,7 @@
 #define ENVOY_MARKER "rollcall-marker" /* the start of the marker's name */
 
 /* Fills the zeroed @hashes from @table, which may be NULL. The caller checks `failed`, and frees
- * the map. It stays empty before FEATURE_ENVOY_ORDER. */
+ * the map. */
 void envoy_hash_restrictions(struct api_req *r,
                              const struct route_table *table,
                              struct hash_map *hashes);
@@ -34,8 +34,8 @@ void envoy_name_clusters(struct api_req *r,
                          struct gateway_plan *plan,
                          const struct route_table *table,
                          const struct hash_map *hashes);
-/* Returns the name of the marker for @table and its @hashes, in the request's memory. Returns NULL
- * before FEATURE_ENVOY_ORDER. A failed allocation sets hashes->failed. */
+/* Returns the name of the marker for @table and its @hashes, in the request's memory.
+ * A failed allocation sets hashes->failed. */
 const char *envoy_marker_name(struct api_req *r,
                               const struct route_table *table,
                               struct hash_map *hashes);

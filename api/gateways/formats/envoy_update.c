@@ -31,9 +31,6 @@ enum {
     REPLACED_ROUTES_MAX = 50000,
 };
 
-/* The part of a version that follows the activation of FEATURE_ENVOY_ORDER. It has the time. */
-#define PLAIN_NAMES "-plain"
-
 /* ---- the changes of routes ---- */
 
 struct route_change {
@@ -522,49 +519,16 @@ static uint64_t update_now_s(struct api_req *r)
     return (uint64_t)reg_now(r->reader, clock_wall_ns()).clock_ms / 1000;
 }
 
-/* Returns the time at which Envoy, which has the version @current, first polled after the
- * activation. Returns 0 if its routes no longer name clusters without a hash. */
-static uint64_t update_plain_since_s(struct api_req *r, struct slice current)
-{
-    if (current.len == 0 || reg_reader_feature_version(r->reader) < FEATURE_ENVOY_ORDER) {
-        return 0;
-    }
-    const uint64_t now_s = update_now_s(r);
-    if (memmem(current.p, current.len, ENVOY_ORDERED, strlen(ENVOY_ORDERED)) == NULL) {
-        return now_s;
-    }
-    const char *mark = memmem(current.p, current.len, PLAIN_NAMES, strlen(PLAIN_NAMES));
-    const size_t at = mark != NULL ? (size_t)(mark - current.p) + strlen(PLAIN_NAMES) : current.len;
-    const uint64_t start_s = slice_to_u64_or(slice_from(current, at), UINT64_MAX, 0);
-    return MAX(now_s, start_s) - MIN(now_s, start_s) < RETENTION_MS / 1000 ? start_s : 0;
-}
-
 void envoy_add_cluster_version(const struct envoy_poll *poll, struct buf *version)
 {
     struct reg_reader *reader = poll->r->reader;
-    const uint64_t plain_since_s = update_plain_since_s(poll->r, poll->version);
     const uint64_t routes = reg_index(reader, REG_W_ROUTES, slice_of(NULL, 0));
     if (routes > reg_index_before(reader, RETENTION_MS, clock_wall_ns())) {
         buf_add_str(version, "-recent");
     }
-    if (plain_since_s > 0) {
-        buf_printf(version, PLAIN_NAMES "%" PRIu64, plain_since_s);
-    } else if (reg_reader_feature_version(reader) >= FEATURE_ENVOY_ORDER &&
-               (poll->running == 0 || poll->running_routes >= routes)) {
+    if (poll->running == 0 || poll->running_routes >= routes) {
         buf_add_str(version, ENVOY_CONFIRMED);
     }
-}
-
-/* Envoy confirms routes with its next poll, after up to twice the delay. A listener with another
- * delay loads its routes without waiting for their clusters, so it follows the change of names. */
-const char *envoy_route_delay(struct api_req *r, struct slice current, struct buf *version)
-{
-    const uint64_t plain_since_s = update_plain_since_s(r, current);
-    if (plain_since_s > 0 && version != NULL) {
-        buf_printf(version, PLAIN_NAMES "%" PRIu64, plain_since_s);
-    }
-    const bool is_active = reg_reader_feature_version(r->reader) >= FEATURE_ENVOY_ORDER;
-    return is_active && plain_since_s == 0 ? "0.4s" : "1s";
 }
 
 void envoy_render_cluster_update(const struct envoy_poll *poll,
@@ -589,9 +553,6 @@ void envoy_render_cluster_update(const struct envoy_poll *poll,
     cluster_list_add_lost(&list, route_table(r), list.restrictions, poll->lost_places);
     for (unsigned i = 0; i < plan->n_upstreams; i++) {
         cluster_list_add(&list, plan, plan->upstreams[i]);
-    }
-    if (update_plain_since_s(r, poll->version) > 0) {
-        cluster_list_add_plain(&list);
     }
     if (poll->running > 0 && since < reg_index(r->reader, REG_W_ROUTES, slice_of(NULL, 0))) {
         cluster_list_add_replaced(&list, since, poll->running_routes);

@@ -123,10 +123,7 @@ static bool report_waits_for_applied_change(const struct report_in *in,
 }
 
 /* @stored: the key as it is now; its value may be empty. */
-static void encode_report(struct buf *out,
-                          const struct report_in *in,
-                          const struct reg_kv *stored,
-                          bool has_indexes)
+static void encode_report(struct buf *out, const struct report_in *in, const struct reg_kv *stored)
 {
     const struct slice before = stored->value;
     const int64_t now_ns = clock_wall_ns();
@@ -146,8 +143,7 @@ static void encode_report(struct buf *out,
         json_key(&j, report_members[REPORT_APPLIED]);
         json_raw(&j, in->applied);
     }
-    if (has_indexes && in->waiting != NULL &&
-        since_at(was.raw[REPORT_WAITING], in->waiting->index).len > 0) {
+    if (in->waiting != NULL && since_at(was.raw[REPORT_WAITING], in->waiting->index).len > 0) {
         json_emit(&j, "?:?", J(REPORT_WAITING_INDEX), J(was.waiting_index));
     }
     if (in->waiting != NULL && was.raw[REPORT_RELEASED].len > 0) {
@@ -160,7 +156,7 @@ static void encode_report(struct buf *out,
 }
 
 /* The report @before, whose gateway may take what waits. False: nothing does. */
-static bool encode_release(struct buf *out, const struct reg_kv *before, bool has_indexes)
+static bool encode_release(struct buf *out, const struct reg_kv *before)
 {
     struct gateway_record p;
     struct json j = json_to(out);
@@ -171,10 +167,8 @@ static bool encode_release(struct buf *out, const struct reg_kv *before, bool ha
     json_obj(&j);
     gateway_record_members(&j, &p);
     encode_flags(&j, p.reports_each_index, p.lists_instances);
-    if (has_indexes) {
-        json_emit(&j, "?:?,?:?", J(REPORT_SEEN_INDEX), J(p.seen_index), J(REPORT_WAITING_INDEX),
-                  J(p.waiting_index));
-    }
+    json_emit(&j, "?:?,?:?", J(REPORT_SEEN_INDEX), J(p.seen_index), J(REPORT_WAITING_INDEX),
+              J(p.waiting_index));
     json_obj_end(&j);
     return true;
 }
@@ -234,11 +228,10 @@ static struct refusal report_command(struct api_req *r,
     reg_read_begin(r->reader);
     const struct acl *as = reg_read_as(r->reader, NULL);
     const bool known = reg_kv_find(r->reader, buf_slice(key), &before);
-    const bool has_indexes = reg_reader_feature_version(r->reader) >= FEATURE_LOG_AGES;
     if (in != NULL) {
-        encode_report(value, in, &before, has_indexes);
+        encode_report(value, in, &before);
     } else {
-        good = encode_release(value, &before, has_indexes);
+        good = encode_release(value, &before);
     }
     const unsigned living = clear_forgotten(r, buf_slice(key), ops, &n_ops);
     (void)reg_read_as(r->reader, as);
@@ -289,7 +282,7 @@ static void store_report(struct api_req *r)
 static bool report_read_applied(struct api_req *r, struct report_in *in)
 {
     struct slice rest = api_header(r, "X-Rollcall-Applied");
-    if (rest.len == 0 || reg_feature_version(r->server->store) < FEATURE_ROUTE_RELEASES) {
+    if (rest.len == 0) {
         return true;
     }
     uint64_t index;
@@ -339,8 +332,7 @@ void routes_gateway_put(struct api_req *r)
         return;
     } else {
         in->each_index = slice_is(api_header(r, "X-Rollcall-Each-Index"), "true");
-        in->lists_instances = slice_is(api_header(r, "X-Rollcall-Instances"), "true") &&
-                              reg_feature_version(r->server->store) >= FEATURE_GATEWAY_INSTANCES;
+        in->lists_instances = slice_is(api_header(r, "X-Rollcall-Instances"), "true");
     }
     r->user = in;
     api_await_fresh(r, false, store_report);
@@ -349,13 +341,6 @@ void routes_gateway_put(struct api_req *r)
 /* ---- gateways that ask by themselves ---- */
 
 enum { POLL_GAP_S = 10 };
-
-/* Is there news of a gateway that runs the routes of @index, of which @was is known? */
-static bool poll_is_news(const struct gateway_record *was, uint64_t index)
-{
-    const bool changed = report_index(was->raw[REPORT_INDEX]) != index;
-    return was->age_ms > (changed ? POLL_GAP_S : GATEWAY_PERIOD_S) * INT64_C(1000);
-}
 
 /* Reads the report of @name, inside a read transaction. Returns false if there is none. */
 static bool poll_find_report(struct api_req *r, struct slice name, struct gateway_record *out)
@@ -413,9 +398,6 @@ static bool poll_make_report(struct api_req *r, const struct gateway_poll *p, st
     struct gateway_record was;
     const bool is_known = poll_find_report(r, p->name, &was);
     *in = (struct report_in){.format = p->format, .index = p->runs, .each_index = true};
-    if (reg_reader_feature_version(r->reader) < FEATURE_ENVOY_ORDER) {
-        return !p->is_for_clusters && (!is_known || poll_is_news(&was, p->runs));
-    }
     was = is_known ? was : (struct gateway_record){.is_polled = false};
     struct polled_indexes *indexes = api_alloc(r, sizeof *indexes);
     *indexes = was.polled;

@@ -376,31 +376,3 @@ def test_envoy_without_reports_accepts_clusters_after_a_restore(server):
     assert envoy.fetch("clusters", "clusters") is None
     assert BLUE not in envoy.clusters.get("web@rollcall", [])
     assert envoy.send("/admin/x") == ([GREEN], AUTH)
-
-
-def test_clusters_keep_their_plain_names_for_a_time_after_an_upgrade(server):
-    node = server()
-    start(node, "admin", BLUE)
-    envoy = Envoy(node, name="")  # it cannot report
-    [name] = envoy.clusters.keys() - {"web@rollcall"}
-    envoy.versions["clusters"] = envoy.versions["clusters"].partition("-")[0] + "-0.3.0"
-    for port in (GREEN, OTHER):
-        start(node, "admin", port)
-        envoy.poll("clusters")
-        assert envoy.clusters["web@rollcall"] == envoy.clusters[name]
-    version, _, start_s = envoy.versions["clusters"].rpartition("-plain")
-    envoy.versions["clusters"] = f"{version}-plain{int(start_s) - 30}"
-    envoy.poll("clusters")
-    assert list(envoy.clusters) == [name]
-
-
-def test_listener_changes_only_after_the_names_of_the_clusters(server):
-    def poll(version):
-        response = node.call("POST", "/v3/discovery:listeners", {"version_info": version})
-        return response["version_info"], re.findall(r"'refresh_delay': '(.*?)'", str(response))
-
-    node = server()
-    version, delays = poll("1-0.3.0")
-    assert delays == ["1s"]
-    version, _, start_s = version.rpartition("-plain")
-    assert poll(f"{version}-plain{int(start_s) - 30}") == poll("") == (version, ["0.4s"])

@@ -32,7 +32,7 @@ def test_states_without_history(server, tmp_path):
     index = int(node.request("GET", "/v1/routes/render/nginx").headers["X-Consul-Index"])
     report(node, "gone", index)
     pass_time(node, {node: clocks}, 600)
-    # The previous release does not report an index that leaves its configuration unchanged.
+    # Another program need not report an index that leaves its configuration unchanged.
     report(node, "previous-stopped", 2, each_index=False)
     pass_time(node, {node: clocks}, 160)
     report(node, "previous-idle", 2, each_index=False)
