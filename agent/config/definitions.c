@@ -9,7 +9,6 @@
 #include "agent/config/definition_json.h"
 #include "api/json/advice.h"
 #include "api/json/registration.h"
-#include "registry/feature.h"
 #include "registry/routes/route_import.h"
 #include "registry/routes/route_message.h"
 #include "registry/routes/route_publish.h"
@@ -167,8 +166,8 @@ static void definition_warn_of_routes(struct config *c, const struct definition 
 {
     struct route_warnings to = {c, d};
     const struct route_sink sink = {definition_on_route, definition_on_route_error, &to};
-    if (d->service_body != NULL && route_published(&d->service, FEATURE_VERSION) != 0) {
-        route_publish(&d->service, FEATURE_VERSION, &sink);
+    if (d->service_body != NULL && route_published(&d->service) != 0) {
+        route_publish(&d->service, &sink);
     }
 }
 

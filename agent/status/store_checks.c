@@ -200,7 +200,7 @@ static void status_check_split(void *arg, struct slice service, const struct reg
     struct route_split split;
     struct split_state state;
     struct buf text = BUF_INIT;
-    if (!split_parse_effective(check->reader, entry->value, &split)) {
+    if (route_split_parse(entry->value, &split, NULL) != 0) {
         (void)split_describe_invalid(&text, service, entry); /* it is invalid */
         problem_report(FROM_STORE, CONDITION_SPLIT_UNMET, service, "%.*s",
                        SLICE_ARGS(buf_slice(&text)));

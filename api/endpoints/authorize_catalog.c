@@ -92,23 +92,15 @@ const char *authorize_split_value(struct api_req *r, const struct reg_kv_op *op)
     struct route_split split;
     struct route_verdict verdict;
     struct errmsg e;
-    const uint8_t version = reg_feature_version(r->server->store);
     if (!kv_sets_value(op) || !route_split_is_key(op->key, &service)) {
         return NULL;
     }
     if (route_split_parse(op->value, &split, &e) == 0) {
-        if (route_split_option(op->value) == SPLIT_OPTION_INVALID) {
-            return SPLIT_LOOKUPS_INVALID;
-        }
-        return split.for_lookups && version < FEATURE_SPLIT_LOOKUPS ? SPLIT_LOOKUPS_TOO_EARLY
-                                                                    : NULL;
-    }
-    if (version < FEATURE_ROUTE_SPLITS) {
-        return NULL;
+        return route_split_option(op->value) == SPLIT_OPTION_INVALID ? SPLIT_LOOKUPS_INVALID : NULL;
     }
     const struct route_sink sink = handler_judge_routes(&verdict);
     const struct route_about about = {
-        .where = "", .id = SLICE_LIT(ROUTE_SPLIT_ID), .source = ROUTE_KV, .rules = version};
+        .where = "", .id = SLICE_LIT(ROUTE_SPLIT_ID), .source = ROUTE_KV};
     (void)route_text(op->value, &about, &sink);      /* the verdict has the result */
     return verdict.routes > 0 && verdict.errors == 0 /* a pinned route can have this ID */
                ? NULL
@@ -282,8 +274,7 @@ static const char *authorize_alias(struct api_req *r, struct slice host, const s
 
 void authorize_bind_aliases(struct api_req *r, struct reg_check *checks, unsigned n)
 {
-    if (r->who == NULL || r->server->client != NULL ||
-        reg_feature_version(r->server->store) < FEATURE_ALIAS_TOKENS) {
+    if (r->who == NULL || r->server->client != NULL) {
         return;
     }
     for (unsigned i = 0; i < n; i++) {

@@ -195,7 +195,7 @@ static void delete_entry(struct api_req *r, const struct reg_deregister *c)
     } else {
         d->op.node = (struct reg_node){.name = c->node};
     }
-    handler_delete_in_parts(r, &d->op);
+    handler_delete_in_parts(&d->op);
     r->user = d;
     propose_deletion(r);
 }

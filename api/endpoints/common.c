@@ -103,14 +103,13 @@ struct route_sink handler_judge_routes(struct route_verdict *v)
 
 void handler_tell_route_errors(struct api_req *r, const struct reg_service *s)
 {
-    const uint8_t rules = reg_feature_version(r->server->store);
-    if (route_published(s, rules) == 0) {
+    if (route_published(s) == 0) {
         return;
     }
     struct route_verdict v;
     const struct route_sink sink = handler_judge_routes(&v);
     v.passes_imports = !r->server->settings.route_imports;
-    route_publish(s, rules, &sink);
+    route_publish(s, &sink);
     if (v.errors > 0) {
         struct buf *b = api_buf(r);
         buf_printf(b, "%u (%s)", v.errors, v.first);
@@ -129,19 +128,10 @@ void handler_on_true(struct api_req *r, int status, const struct reg_result *res
     }
 }
 
-bool handler_ports_known(const struct api_req *r, const struct reg_service *s)
-{
-    return s->ports.len == 0 || reg_feature_version(r->server->store) >= FEATURE_NAMED_PORTS;
-}
-
 void handler_register(struct api_req *r,
                       const struct reg_register *c,
                       void (*done)(struct api_req *r, int status, const struct reg_result *result))
 {
-    if (!handler_ports_known(r, &c->service)) {
-        api_reply_error(r, 503, "%s", HANDLER_PORTS_UNKNOWN);
-        return;
-    }
     struct buf *cmd = api_buf(r);
     reg_command_register(cmd, c);
     api_propose(r, cmd, done);
@@ -482,10 +472,10 @@ bool handler_filter_ok(struct api_req *r, struct api_resource *res, const struct
     return error == NULL;
 }
 
-void handler_delete_in_parts(struct api_req *r, struct reg_txn_op *op)
+void handler_delete_in_parts(struct reg_txn_op *op)
 {
     if (op->kind == REG_TXN_NODE && op->verb == REG_TXN_DELETE) {
-        op->free_ids = reg_feature_version(r->server->store) >= FEATURE_PARTIAL_DELETE;
+        op->free_ids = true;
     }
 }
 

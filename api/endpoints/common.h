@@ -37,17 +37,13 @@ struct route_sink handler_judge_routes(struct route_verdict *v);
 void handler_tell_route_errors(struct api_req *r, const struct reg_service *s);
 /* The catalog is about to delete what @op says, the only operation: if it is much, by several
  * commands. */
-void handler_delete_in_parts(struct api_req *r, struct reg_txn_op *op);
+void handler_delete_in_parts(struct reg_txn_op *op);
 /* A command of @op came to @result, which is good: is it to be sent again? *@sent counts them. */
 bool handler_deletes_more(struct api_req *r,
                           const struct reg_txn_op *op,
                           const struct reg_result *result,
                           unsigned *sent);
 
-/* Can all servers read the record of @s? Not one with named ports while some are of a version
- * without them. */
-#define HANDLER_PORTS_UNKNOWN "Ports cannot be used until all servers are upgraded"
-bool handler_ports_known(const struct api_req *r, const struct reg_service *s);
 /* Propose the registration or deregistration; @done as for api_propose(). */
 void handler_register(struct api_req *r,
                       const struct reg_register *c,

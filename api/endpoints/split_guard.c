@@ -2,7 +2,6 @@
 
 #include "api/endpoints/common.h"
 #include "api/endpoints/split_lookups.h"
-#include "registry/feature.h"
 #include "registry/kv/reserved_keys.h"
 #include "registry/routes/route_split.h"
 
@@ -55,8 +54,7 @@ static const char *split_guard_effect(struct reg_reader *reader,
 {
     struct route_split current;
     struct route_split proposed;
-    if (reg_reader_feature_version(reader) < FEATURE_ROUTE_SPLITS ||
-        !split_parse_effective(reader, value, &proposed)) {
+    if (route_split_parse(value, &proposed, NULL) != 0) {
         return NULL;
     }
     const struct acl *caller = reg_read_as(reader, NULL);

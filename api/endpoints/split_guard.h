@@ -6,9 +6,8 @@
 #include "api/http/endpoint.h"
 #include "registry/command.h"
 
-/* The errors of all endpoints for the member Lookups. The second needs registry/feature.h. */
+/* The error of all endpoints for the member Lookups. */
 #define SPLIT_LOOKUPS_INVALID "Invalid split: Lookups must be true or false"
-#define SPLIT_LOOKUPS_TOO_EARLY "A split cannot apply to lookups yet: " FEATURE_HINT
 
 /* Returns true if @value is a split that gives no requests to any passing instance of @service,
  * while one of them receives requests now, from a gateway or through lookups. It counts all

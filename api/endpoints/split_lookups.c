@@ -3,18 +3,7 @@
 #include "base/hash.h"
 #include "base/hash_map.h"
 #include "base/net/ip.h"
-#include "registry/feature.h"
 #include "registry/selection/candidate.h"
-
-bool split_parse_effective(const struct reg_reader *reader,
-                           struct slice value,
-                           struct route_split *out)
-{
-    const bool is_valid = route_split_parse(value, out, NULL) == 0;
-    out->for_lookups =
-        out->for_lookups && reg_reader_feature_version(reader) >= FEATURE_SPLIT_LOOKUPS;
-    return is_valid;
-}
 
 bool split_has_later_tag(const struct route_split *split, unsigned group, struct reg_list tags)
 {

@@ -15,11 +15,6 @@ struct split_lookups {
     unsigned n_ambiguous;                    /* passing instances with several tags of the split */
 };
 
-/* Parses the stored @value, and returns true if it is valid. `for_lookups` is false while the
- * cluster's feature version ignores the option. */
-bool split_parse_effective(const struct reg_reader *reader,
-                           struct slice value,
-                           struct route_split *out);
 /* Returns true if @tags has a tag of @split that is listed after @group. */
 bool split_has_later_tag(const struct route_split *split, unsigned group, struct reg_list tags);
 

@@ -364,9 +364,6 @@ static bool add(struct api_req *r, struct txn *t, const struct op *in, struct de
              : in->service != NULL ? txn_service(&m, in->service, op, e)
                                    : txn_check(&m, in->check, op, e);
     t->writes = t->writes || op->verb != REG_TXN_GET;
-    if (rc == 0 && op->kind == REG_TXN_SERVICE && !handler_ports_known(r, &op->service)) {
-        rc = err_set(&e->text, E_INVAL, "%s", HANDLER_PORTS_UNKNOWN);
-    }
     if (rc == 0) {
         go_to_host(r, t, op);
         advise(t, op);
@@ -488,7 +485,7 @@ void txn_put(struct api_req *r)
     }
     handler_tell_advice(r, &t->advice);
     if (t->n == 1) {
-        handler_delete_in_parts(r, &t->ops[0]);
+        handler_delete_in_parts(&t->ops[0]);
     }
     api_await_memory(r, values_max(r, t), propose_txn);
 }

@@ -6,7 +6,6 @@
 #include "api/gateways/gateway_policy.h"
 #include "api/gateways/handlers.h"
 #include "base/text.h"
-#include "registry/feature.h"
 
 void routes_policy_find(struct api_req *r, struct api_resource *res)
 {
@@ -36,10 +35,6 @@ void routes_policy_put(struct api_req *r)
 {
     r->tail = SLICE_LIT(ROUTE_POLICY_KEY);
     if (!api_allowed(r, ACL_KEY, r->tail, ACL_WRITE)) {
-        return;
-    }
-    if (reg_feature_version(r->server->store) < FEATURE_GATEWAY_POLICY) {
-        api_reply_error(r, 503, "A gateway policy cannot be set yet: " FEATURE_HINT);
         return;
     }
     struct buf *text = api_buf(r);

@@ -6,7 +6,6 @@
 #include "api/gateways/route_backend.h"
 #include "base/text.h"
 #include "base/text/json_emit.h"
-#include "registry/feature.h"
 #include "registry/routes/route_json.h"
 #include "registry/routes/route_preview.h"
 
@@ -80,11 +79,10 @@ void routes_previews_render(struct api_req *r, struct buf *out)
     struct reg_iter keys;
     struct reg_kv entry;
     struct slice service;
-    const bool is_enabled = reg_reader_feature_version(r->reader) >= FEATURE_ROUTE_RELEASES;
     const struct acl *caller = reg_read_as(r->reader, NULL);
     json_arr(&j);
     preview_keys_begin(r, api_value(r, "service"), &keys);
-    while (is_enabled && reg_kvs_next(&keys, &entry)) {
+    while (reg_kvs_next(&keys, &entry)) {
         if (route_preview_is_entry(entry.key, entry.value, &service)) {
             (void)reg_read_as(r->reader, caller);
             preview_put(r, &j, service, &entry);
@@ -230,10 +228,6 @@ static void preview_store(struct api_req *r)
     bool is_forced = api_flag(r, "force");
     if (api_value(r, "force").len > 0 && !handler_bool(api_value(r, "force"), &is_forced)) {
         api_reply_error(r, 400, "Invalid value for ?force: must be true or false");
-        return;
-    }
-    if (reg_feature_version(r->server->store) < FEATURE_ROUTE_RELEASES) {
-        api_reply_error(r, 503, "A preview cannot be set yet: " FEATURE_HINT);
         return;
     }
     reg_read_begin(r->reader);

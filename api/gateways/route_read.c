@@ -344,7 +344,7 @@ static struct slice path_list_location(struct api_req *r, struct slice service)
     struct reg_service s;
     reg_instances(r->reader, &it, service);
     while (where->len == 0 && reg_instances_next(&it, &s)) {
-        route_locate_path_list(&s, reg_reader_feature_version(r->reader), where);
+        route_locate_path_list(&s, where);
     }
     reg_iter_end(&it);
     return where->len > 0 ? buf_slice(where) : SLICE_LIT("Meta routes or routes-NAME");

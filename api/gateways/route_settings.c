@@ -8,7 +8,6 @@
 #include "api/gateways/gateway_policy.h"
 #include "base/hash.h"
 #include "base/vector.h"
-#include "registry/feature.h"
 #include "registry/routes/route_metadata.h"
 
 #define DUMP_FLAGS (JSON_COMPACT | JSON_SORT_KEYS | JSON_ENSURE_ASCII | JSON_REAL_PRECISION(15))
@@ -32,9 +31,6 @@ struct settings_cache {
 struct slice route_policy_text(struct api_req *r)
 {
     struct reg_kv entry;
-    if (reg_feature_version(r->server->store) < FEATURE_GATEWAY_POLICY) {
-        return slice_of(NULL, 0); /* all servers must generate the same configuration */
-    }
     const struct acl *caller = reg_read_as(r->reader, NULL);
     const bool found = reg_kv_find(r->reader, SLICE_LIT(ROUTE_POLICY_KEY), &entry);
     (void)reg_read_as(r->reader, caller);

@@ -99,8 +99,7 @@ static int read_service(struct api_req *r,
         const struct route_about about = {
             .where = "",
             .id = route.type == RJ_OBJECT ? swap_id(r, &route) : slice_of(NULL, 0),
-            .source = ROUTE_KV,
-            .rules = reg_feature_version(r->server->store)};
+            .source = ROUTE_KV};
         if (about.id.len == 0 || n >= ROUTES_STORED_MAX) {
             return err_set(e, E_INVAL,
                            "routes must be objects with an ID, at most %d for each service",

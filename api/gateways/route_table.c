@@ -57,7 +57,7 @@ struct route_copy {
 static void copy_route(struct route_copy *copy, const struct reg_route *route)
 {
     struct reg_route stored = *route;
-    if (reg_list_count(route->scopes) > 0) { /* as it is stored from FEATURE_CLOSED_ROUTES on */
+    if (reg_list_count(route->scopes) > 0) { /* history can have such a route without it */
         stored.auth = ROUTE_AUTH_REQUIRED;
     }
     reg_route_encode(&copy->records, &stored);

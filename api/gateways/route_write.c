@@ -41,10 +41,7 @@ void routes_service_put(struct api_req *r)
 {
     struct route_verdict v;
     const struct route_sink sink = handler_judge_routes(&v);
-    const struct route_about about = {.where = "",
-                                      .id = SLICE_LIT("x"),
-                                      .source = ROUTE_KV,
-                                      .rules = reg_feature_version(r->server->store)};
+    const struct route_about about = {.where = "", .id = SLICE_LIT("x"), .source = ROUTE_KV};
     if (!to_key(r)) {
         return;
     }

@@ -1,7 +1,6 @@
 /* Reads of /v1/routes/split/SERVICE and /v1/routes/splits. split_write.c has the writes. */
 #include "api/endpoints/common.h"
 #include "api/gateways/handlers.h"
-#include "api/gateways/split_agents.h"
 #include "api/gateways/split_state.h"
 #include "base/text/json_emit.h"
 #include "registry/dns_settings.h"
@@ -20,24 +19,7 @@ static double split_percent(double share)
 struct split_listing {
     struct api_req *r;
     struct json *j;
-    const char *agents_warning; /* NULL until a split for lookups needs it; "" if there is none */
 };
-
-/* Warns about client agents that ignore the split. A response reads the nodes only once. */
-static void split_put_agents_warning(struct split_listing *listing)
-{
-    struct api_req *r = listing->r;
-    if (listing->agents_warning == NULL) {
-        struct buf text = BUF_INIT;
-        listing->agents_warning = split_agents_describe(&text, r->reader, r->acl)
-                                      ? handler_printf(r, "%.*s", SLICE_ARGS(buf_slice(&text)))
-                                      : "";
-        buf_fini(&text);
-    }
-    if (listing->agents_warning[0] != '\0') {
-        json_emit(listing->j, "?", J(listing->agents_warning));
-    }
-}
 
 /* A split with its effect on the service as a whole, while its warnings are written. */
 struct split_view {
@@ -169,7 +151,7 @@ static void split_put_capacity_warning(const struct split_view *view)
 }
 
 /* Writes the members Outage and Warnings. */
-static void split_put_warnings(struct split_listing *listing, struct split_view *view)
+static void split_put_warnings(struct split_view *view)
 {
     struct api_req *r = view->r;
     struct json *j = view->j;
@@ -211,7 +193,6 @@ static void split_put_warnings(struct split_listing *listing, struct split_view 
         json_emit(j, "?", J(&text));
     }
     if (split->for_lookups) {
-        split_put_agents_warning(listing);
         split_put_lookups_warnings(view);
     } else if (!view->has_route) {
         json_emit(j,
@@ -235,7 +216,7 @@ static bool split_concerns_gateways(struct reg_reader *reader, struct slice serv
     reg_iter_end(&it);
     reg_instances(reader, &it, service);
     while (!found && reg_instances_next(&it, &instance)) {
-        found = route_published(&instance, reg_reader_feature_version(reader)) != 0;
+        found = route_published(&instance) != 0;
     }
     reg_iter_end(&it);
     (void)reg_read_as(reader, caller);
@@ -260,7 +241,7 @@ static void split_put(struct split_listing *listing,
         buf_fini(&error);
         return;
     }
-    (void)split_parse_effective(r->reader, entry->value, &view.split); /* it is valid */
+    (void)route_split_parse(entry->value, &view.split, NULL); /* it is valid */
     view.has_route = split_state_of_service(r->reader, split, service,
                                             r->server->settings.route_imports, &view.state);
     for (unsigned i = 0; i < split->n_groups; i++) {
@@ -270,7 +251,7 @@ static void split_put(struct split_listing *listing,
     }
     json_emit(j, "],Other:{Instances:?,Share:?},Lookups:?", J(state->counts[split->n_groups]),
               J(split_percent(state->shares[split->n_groups])), J_BOOL(split->for_lookups));
-    split_put_warnings(listing, &view);
+    split_put_warnings(&view);
     json_obj_end(j);
 }
 
@@ -299,11 +280,6 @@ void routes_split_find(struct api_req *r, struct api_resource *res)
     split_copy_ttls(r);
     handler_depend(r, res, REG_W_ROUTE_USE, slice_of(NULL, 0));
     handler_depend(r, res, REG_W_SERVICE, r->tail);
-    struct route_split split;
-    if (route_split_find_for_lookups(r->reader, r->tail, &split)) {
-        /* The serfHealth checks have the states and the versions of the client agents. */
-        handler_depend(r, res, REG_W_CHECKS, slice_of(NULL, 0));
-    }
     if (!route_split_entry(r->reader, r->tail, &entry)) {
         res->status = 404;
         res->error = "The service has no split";

@@ -9,10 +9,8 @@
 #include "api/endpoints/handlers.h"
 #include "api/endpoints/split_guard.h"
 #include "api/gateways/handlers.h"
-#include "api/gateways/split_agents.h"
 #include "api/gateways/split_state.h"
 #include "base/text.h"
-#include "registry/feature.h"
 
 enum { SPLIT_ATTEMPTS_MAX = 100 }; /* an attempt fails only if another write succeeds */
 
@@ -57,7 +55,7 @@ static void split_read_stored(struct api_req *r, struct slice key, struct split_
     if (reg_kv_find(r->reader, key, &entry)) {
         out->index = entry.modify_index;
         out->is_route = !route_split_is_value(entry.value);
-        out->is_valid = split_parse_effective(r->reader, entry.value, &out->split);
+        out->is_valid = route_split_parse(entry.value, &out->split, NULL) == 0;
     }
     reg_read_end(r->reader);
 }
@@ -88,9 +86,7 @@ static bool split_merge(struct api_req *r,
 }
 
 /* Returns the reason for a refusal that ?force overrides, or NULL. */
-static const char *split_refusal(struct api_req *r,
-                                 const struct split_write *write,
-                                 const struct split_stored *stored)
+static const char *split_refusal(struct api_req *r, const struct split_write *write)
 {
     reg_read_begin(r->reader);
     const struct split_group *empty =
@@ -112,8 +108,7 @@ static const char *split_refusal(struct api_req *r,
                               "lookups would be empty. Set new percentages too",
                               SLICE_ARGS(r->tail));
     }
-    /* An old agent must not block the rollback of a split that already applies to lookups. */
-    return write->split.for_lookups && !stored->split.for_lookups ? split_agents_refusal(r) : NULL;
+    return NULL;
 }
 
 /* Appends the value to store for @split. The KV store ignores a write of the current value, but a
@@ -152,20 +147,11 @@ static void split_store(struct api_req *r)
 {
     struct split_write *write = r->user;
     struct split_stored stored;
-    const uint8_t version = reg_feature_version(r->server->store);
-    if (version < FEATURE_ROUTE_SPLITS) {
-        api_reply_error(r, 503, "A split cannot be set yet: " FEATURE_HINT);
-        return;
-    }
-    if (write->option == SPLIT_OPTION_TRUE && version < FEATURE_SPLIT_LOOKUPS) {
-        api_reply_error(r, 503, SPLIT_LOOKUPS_TOO_EARLY);
-        return;
-    }
     split_read_stored(r, write->key, &stored);
     if (!split_merge(r, write, &stored)) {
         return;
     }
-    const char *refusal = write->is_forced ? NULL : split_refusal(r, write, &stored);
+    const char *refusal = write->is_forced ? NULL : split_refusal(r, write);
     if (refusal != NULL) {
         api_reply_error(r, 409, "%s", refusal);
         return;

@@ -3,7 +3,6 @@
 
 #include <sys/param.h>
 
-#include "api/gateways/split_agents.h"
 #include "api/gateways/split_state.h"
 #include "base/text/json_emit.h"
 #include "registry/catalog/service_names.h"
@@ -79,7 +78,7 @@ static bool block_unmet_split(const struct comparison *c, const struct reg_kv *t
     struct slice service;
     struct route_split split;
     if (!route_split_is_key(target->key, &service) ||
-        !split_parse_effective(c->now, target->value, &split)) {
+        route_split_parse(target->value, &split, NULL) != 0) {
         return false;
     }
     const struct split_group *empty =
@@ -98,13 +97,11 @@ static bool block_unmet_split(const struct comparison *c, const struct reg_kv *t
 }
 
 /* Parses the split in @entry, which can be NULL. @out has no groups if there is no valid one. */
-static void read_split(const struct comparison *c,
-                       const struct reg_kv *entry,
-                       struct route_split *out)
+static void read_split(const struct reg_kv *entry, struct route_split *out)
 {
     struct slice service;
     if (entry == NULL || !route_split_is_key(entry->key, &service) ||
-        !split_parse_effective(c->now, entry->value, out)) {
+        route_split_parse(entry->value, out, NULL) != 0) {
         out->n_groups = 0;
         out->for_lookups = false;
     }
@@ -162,9 +159,7 @@ static void put_split_warning(const struct comparison *c,
 {
     struct buf text = BUF_INIT;
     struct slice service;
-    if (after->for_lookups) {
-        (void)split_agents_describe(&text, c->now, c->undo->listing.acl); /* else it stays empty */
-    } else if (route_split_is_key(key, &service)) {
+    if (!after->for_lookups && route_split_is_key(key, &service)) {
         const unsigned count = count_omitted(c->now, before, service);
         if (count > 0) {
             buf_printf(&text, "Lookups then also return %u passing %s without a share", count,
@@ -202,8 +197,8 @@ static void plan_key(const struct comparison *c,
     }
     struct route_split before;
     struct route_split after;
-    read_split(c, current, &before);
-    read_split(c, target, &after);
+    read_split(current, &before);
+    read_split(target, &after);
     if (!undo->force && ((target != NULL && block_unmet_split(c, target)) ||
                          block_lost_lookups(undo, key, &before, &after))) {
         return;

@@ -114,10 +114,8 @@ static void on_error(void *arg, const char *where, const char *text)
 
 static bool loss_list_add(struct loss_list *l, const json_t *route)
 {
-    const struct route_about about = {.where = "",
-                                      .id = slice_str(object_str(route, "ID")),
-                                      .source = ROUTE_KV,
-                                      .rules = FEATURE_VERSION};
+    const struct route_about about = {
+        .where = "", .id = slice_str(object_str(route, "ID")), .source = ROUTE_KV};
     const struct route_sink sink = {on_route, on_error, l};
     char *text = json_dumps(route, JSON_COMPACT);
     if (text == NULL) {

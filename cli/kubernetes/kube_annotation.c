@@ -10,7 +10,6 @@
 #include "base/text/suggest.h"
 #include "cli/object.h"
 #include "cli/sync/sync_driver.h"
-#include "registry/feature.h"
 #include "registry/routes/route_message.h"
 #include "registry/routes/route_publish.h"
 
@@ -152,8 +151,7 @@ static void review_routes(struct route_review *review, json_t *routes, unsigned 
 {
     char where[32];
     (void)snprintf(where, sizeof where, "line %u", line);
-    const struct route_about about = {
-        .where = where, .source = ROUTE_BODY, .rules = FEATURE_VERSION};
+    const struct route_about about = {.where = where, .source = ROUTE_BODY};
     struct buf text = BUF_INIT;
     kube_dump(&text, json_incref(routes));
     (void)route_text(buf_slice(&text), &about,
@@ -326,8 +324,7 @@ static void review_meta(struct route_review *review)
     if (define_meta_check(instance.meta, 400, KUBE_ANNOTATION_META "*: ", &invalid) != 0) {
         review->error = invalid.text;
     }
-    route_publish(&instance, FEATURE_VERSION,
-                  &(struct route_sink){on_route, on_route_error, review});
+    route_publish(&instance, &(struct route_sink){on_route, on_route_error, review});
     buf_fini(&memory);
 }
 

@@ -6,7 +6,6 @@
 #include "api/gateways/route_json.h"
 #include "cli/kubernetes/kube_annotation.h"
 #include "cli/object.h"
-#include "registry/feature.h"
 #include "registry/routes/route_publish.h"
 
 /* An invalid timeout closes a path. An invalid priority closes it only for the same service. */
@@ -60,8 +59,7 @@ static void closure_find(json_t *found, const json_t *meta, const json_t *tags, 
         kube_dump(&routes_text, json_incref(routes));
     }
     instance.routes = buf_slice(&routes_text);
-    route_publish(&instance, FEATURE_VERSION,
-                  &(struct route_sink){on_published_route, on_ignored_error, found});
+    route_publish(&instance, &(struct route_sink){on_published_route, on_ignored_error, found});
     buf_fini(&routes_text);
     buf_fini(&tags_memory);
     buf_fini(&meta_memory);

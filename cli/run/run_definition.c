@@ -13,7 +13,6 @@
 #include "cli/object.h"
 #include "client/ownership.h"
 #include "client/service.h"
-#include "registry/feature.h"
 #include "registry/routes/route_import.h"
 #include "registry/routes/route_message.h"
 #include "registry/routes/route_publish.h"
@@ -118,8 +117,7 @@ static int run_validate_route_flags(struct cli_call *call,
     e->text[0] = '\0';
     for (size_t i = 0; i < routes->n; i++) {
         const struct route_about about = {
-            .where = cli_sprintf(call, "-route \"%.80s\"", routes->items[i]),
-            .rules = FEATURE_VERSION};
+            .where = cli_sprintf(call, "-route \"%.80s\"", routes->items[i])};
         if (route_text(slice_str(routes->items[i]), &about, &sink) == 0) {
             on_invalid_route(e, about.where, "it is empty");
         }
@@ -168,8 +166,7 @@ static int run_validate(struct cli_call *call,
         return err_set(e, E_INVAL, "%s: %s", origin, advice.text);
     }
     e->text[0] = '\0';
-    route_publish(&service, FEATURE_VERSION,
-                  &(struct route_sink){on_valid_route, on_invalid_route, e});
+    route_publish(&service, &(struct route_sink){on_valid_route, on_invalid_route, e});
     return e->text[0] == '\0' ? 0 : E_INVAL;
 }
 

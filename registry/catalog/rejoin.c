@@ -35,10 +35,9 @@ struct rejoin_scan {
     unsigned visited;
 };
 
-static uint64_t rejoin_fingerprint(const struct reg *r, const struct reg_service *service)
+static uint64_t rejoin_fingerprint(const struct reg_service *service)
 {
-    return hash64(hash64(route_published(service, r->feature_version), service->name),
-                  service->meta.raw);
+    return hash64(hash64(route_published(service), service->name), service->meta.raw);
 }
 
 static bool rejoin_visit_service(void *arg, const struct reg_service *service)
@@ -46,13 +45,12 @@ static bool rejoin_visit_service(void *arg, const struct reg_service *service)
     struct rejoin_scan *scan = arg;
     /* If the catalog API deletes the node, a plain instance returns as a new one, as in Consul. */
     const bool is_new = scan->r->command_type == REG_CMD_TXN &&
-                        reg_list_count(service->meta) == 0 &&
-                        route_published(service, scan->r->feature_version) == 0;
+                        reg_list_count(service->meta) == 0 && route_published(service) == 0;
     if (reg_origin_is_agent(service->origin) && !is_new) {
         buf_put_bytes(&scan->rows, service->id);
         buf_put_u32(&scan->rows, 2 * sizeof(uint64_t));
         buf_put_u64(&scan->rows, service->create_index);
-        buf_put_u64(&scan->rows, rejoin_fingerprint(scan->r, service));
+        buf_put_u64(&scan->rows, rejoin_fingerprint(service));
     }
     return ++scan->visited < REJOIN_SCAN_MAX;
 }
@@ -145,7 +143,7 @@ uint64_t rejoin_take_index(struct reg *r, const struct reg_service *service)
     }
     struct rd in = rd_of(buf_slice(&value));
     const uint64_t saved = rd_u64(&in);
-    const bool unchanged = rd_u64(&in) == rejoin_fingerprint(r, service);
+    const bool unchanged = rd_u64(&in) == rejoin_fingerprint(service);
     buf_fini(&value);
     return unchanged ? saved : r->state.index;
 }

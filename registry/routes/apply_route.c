@@ -25,7 +25,7 @@ static void merge_service(void *arg, struct slice name)
 /* Whether an imported route is partial depends on all instances, also on those without routes. */
 static void routes_note_pools(struct reg *r, struct slice name)
 {
-    if (r->feature_version < FEATURE_ROUTE_POOLS || tx_count(r->tx, T_ROUTES) == 0) {
+    if (tx_count(r->tx, T_ROUTES) == 0) {
         return;
     }
     struct key room;
@@ -72,9 +72,8 @@ static void routes_note_tags(struct reg *r, const struct reg_service *instance, 
 void routes_note_recovery(struct reg *r, struct slice node, struct slice id)
 {
     struct reg_service instance;
-    if (r->cache == NULL && r->feature_version >= FEATURE_PASSING_ROUTES && id.len > 0 &&
-        rows_find_service(r, node, id, &instance) &&
-        route_published(&instance, r->feature_version) != 0) {
+    if (r->cache == NULL && id.len > 0 && rows_find_service(r, node, id, &instance) &&
+        route_published(&instance) != 0) {
         name_set_add(&r->routes->pending, instance.name);
     }
 }
@@ -86,10 +85,10 @@ void routes_note_service(struct reg *r,
     if (r->cache != NULL) {
         return; /* a client agent forwards requests for routes */
     }
-    uint64_t before = was != NULL ? route_published(was, r->feature_version) : 0;
-    uint64_t after = now != NULL ? route_published(now, r->feature_version) : 0;
+    uint64_t before = was != NULL ? route_published(was) : 0;
+    uint64_t after = now != NULL ? route_published(now) : 0;
     bool renamed = was != NULL && now != NULL && !slice_ieq(was->name, now->name);
-    if (now != NULL && r->feature_version >= FEATURE_LAZY_DERIVED_DATA && gc_has_lagged(r)) {
+    if (now != NULL && gc_has_lagged(r)) {
         name_set_add(&r->routes->pending,
                      now->name); /* it may have had routes of which nothing was left */
     }
@@ -99,8 +98,7 @@ void routes_note_service(struct reg *r,
     if (now != NULL && after == 0 && (was == NULL || renamed)) {
         routes_note_pools(r, now->name);
     }
-    if (r->feature_version >= FEATURE_ROUTE_RELEASES &&
-        (was == NULL || now == NULL || renamed || !slice_eq(was->tags.raw, now->tags.raw))) {
+    if (was == NULL || now == NULL || renamed || !slice_eq(was->tags.raw, now->tags.raw)) {
         if (was != NULL) {
             routes_note_tags(r, was, before);
         }
@@ -145,9 +143,7 @@ void routes_note_key(struct reg *r, struct slice key)
 {
     struct slice service;
     struct slice id;
-    if ((r->feature_version >= FEATURE_ROUTE_FALLBACK &&
-         slice_starts(key, SLICE_LIT(ROUTE_FALLBACK_PREFIX))) ||
-        (r->feature_version >= FEATURE_ROUTE_SPLITS && route_split_is_key(key, &service))) {
+    if (slice_starts(key, SLICE_LIT(ROUTE_FALLBACK_PREFIX)) || route_split_is_key(key, &service)) {
         index_bump(r, REG_W_ROUTES, none);
         index_bump(r, REG_W_ROUTE_USE, none);
     }
@@ -155,15 +151,14 @@ void routes_note_key(struct reg *r, struct slice key)
         return;
     }
     if (id.len > 0) {
-        if (r->feature_version >= FEATURE_ROUTE_RELEASES &&
-            slice_starts(id, SLICE_LIT(ROUTE_PREVIEW_FOLDER))) {
+        if (slice_starts(id, SLICE_LIT(ROUTE_PREVIEW_FOLDER))) {
             index_bump(r, REG_W_ROUTE_USE, none); /* it is listed even without routes */
         }
         name_set_add(&r->routes->pending, service);
     } else {
         route_judge_key(r->tx, key);
         index_bump(r, REG_W_ROUTE_USE, none);
-        if (r->feature_version >= FEATURE_GATEWAY_POLICY && slice_is(key, ROUTE_POLICY_KEY)) {
+        if (slice_is(key, ROUTE_POLICY_KEY)) {
             index_bump(r, REG_W_ROUTES, none);
         }
     }
@@ -178,7 +173,7 @@ static bool split_is_for_lookups(struct slice value)
 void routes_note_value(struct reg *r, struct slice key, struct slice value)
 {
     struct slice service;
-    if (r->feature_version < FEATURE_SPLIT_LOOKUPS || !route_split_is_key(key, &service)) {
+    if (!route_split_is_key(key, &service)) {
         return;
     }
     struct key row;
@@ -201,12 +196,8 @@ void routes_note_value(struct reg *r, struct slice key, struct slice value)
 
 static unsigned settle(struct reg *r)
 {
-    struct route_target to = {.tx = r->tx,
-                              .r = r,
-                              .rules = r->feature_version,
-                              .index = r->state.index,
-                              .seq = r->routes->route_seq,
-                              .indexed = true};
+    struct route_target to = {
+        .tx = r->tx, .r = r, .index = r->state.index, .seq = r->routes->route_seq, .indexed = true};
     name_set_drain(&r->routes->pending, merge_service, &to);
     r->routes->route_seq = to.seq;
     return to.cost_us;
@@ -238,6 +229,5 @@ void routes_unblock_sweep(struct reg *r)
 
 void routes_note_range_delete(struct reg *r)
 {
-    r->routes->routes_buried =
-        r->feature_version >= FEATURE_LAZY_DERIVED_DATA; /* before, they were merged already */
+    r->routes->routes_buried = true;
 }

@@ -24,15 +24,14 @@ const char *const route_source_names[ROUTE_SOURCES] = {"fabio", "traefik", "tag"
                                                        "body",  "kv",      "meta", "base_path"};
 
 /* A source after ROUTE_KV is stored as ROUTE_FABIO, with its distance from ROUTE_KV in these bits
- * of the flags. An earlier version thus reads the route as an import, for example in a snapshot. */
+ * of the flags. */
 enum { SOURCE_SHIFT = 3, SOURCE_MASK = 3 };
-/* These flags need feature version 14. With HAS_POOL, the fields of the pool follow the flags. */
+/* With HAS_POOL, the fields of the pool follow the flags. */
 enum { CLOSURE_SHIFT = 5, CLOSURE_MASK = 3, HAS_POOL = 1 << 7 };
 
 /* ---- records ---- */
 
-/* TAG, TAG NUL PORT, or TAG NUL PORT NUL TLS_NAME: what older servers do not know they take for a
- * part of a tag, or of a port's name, that nobody has. */
+/* TAG, TAG NUL PORT, or TAG NUL PORT NUL TLS_NAME. */
 static void route_subset_pack(struct buf *b, const struct reg_route *r)
 {
     const size_t tls = r->tls_name.len > 0 ? 1 + r->tls_name.len : 0;

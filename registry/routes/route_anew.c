@@ -1,5 +1,4 @@
-/* All routes anew: for a file of a version that had none, after a restore, and when all servers
- * know what some did not (FEATURE_ROUTE_OPTIONS). Where that is much, later entries do it
+/* Rebuilds all routes, after a restore or a conversion. Where that is much, later entries do it
  * (registry/gc/): T_META has a row that says how far they are. Until a service's turn comes it has
  * the routes from before the restore; see reg_routes_are_rebuilding(). */
 #include <string.h>
@@ -42,7 +41,7 @@ static void rebuild(struct route_target *to)
     for (bool more = tx_seek(c, none, &k, &v); more; more = tx_next(c, &k, &v)) {
         struct reg_service s;
         stored_must(reg_service_decode(v, &s), "service");
-        if (route_published(&s, to->rules) != 0) {
+        if (route_published(&s) != 0) {
             name_set_add(&names, s.name);
         }
     }
@@ -146,7 +145,7 @@ static void anew_look(struct reg *r, enum table t, struct slice value, struct bu
         }
     } else if (t == T_SERVICES) {
         stored_must(reg_service_decode(value, &s), "service");
-        if (route_published(&s, r->feature_version) != 0) {
+        if (route_published(&s) != 0) {
             name_set_add(&r->routes->pending, s.name);
         }
     } else {
@@ -209,18 +208,15 @@ static bool anew_may(struct reg *r)
 {
     const unsigned max = gc_inline_count_max(r, COST_SERVICE_US);
     const uint64_t rows = tx_count(r->tx, T_SERVICES) + tx_count(r->tx, T_ROUTES);
-    return r->feature_version < FEATURE_LAZY_DERIVED_DATA ||
-           gc_allows_inline(r,
-                            (rows < max ? (unsigned)rows : max) +
-                                live_count(r->tx, T_KV, SLICE_LIT("routes/"), max),
-                            COST_SERVICE_US);
+    return gc_allows_inline(
+        r, (rows < max ? (unsigned)rows : max) + live_count(r->tx, T_KV, SLICE_LIT("routes/"), max),
+        COST_SERVICE_US);
 }
 
 void routes_rebuild(struct reg *r)
 {
     const struct anew begin = {.table = 0, .at = {.len = 0}};
-    struct route_target to = {
-        .tx = r->tx, .r = r, .rules = r->feature_version, .index = r->state.index};
+    struct route_target to = {.tx = r->tx, .r = r, .index = r->state.index};
     routes_copy_before_restore(r);
     if (anew_may(r)) {
         rebuild(&to);
@@ -240,7 +236,7 @@ void routes_ensure(struct tables *t)
     struct state s = {.index = 0};
     if (tx_count(tx, T_ROUTE_TOMBS) == 0 &&
         (!tx_get(tx, T_META, state_key, &v) || state_decode(v, &s) == 0)) {
-        struct route_target to = {.tx = tx, .rules = feature_version_stored(tx), .index = s.index};
+        struct route_target to = {.tx = tx, .index = s.index};
         rebuild(&to);
     }
     tx_write_commit(tx);

@@ -64,7 +64,7 @@ static int fabio_set_option(struct fabio *f, struct slice option, struct errmsg 
     }
     const struct slice name = slice_of(option.p, (size_t)(equals - option.p));
     const struct slice value = slice_of(equals + 1, option.len - name.len - 1);
-    if (f->about->rules >= FEATURE_CLOSED_ROUTES && fabio_must_close(name, value)) {
+    if (fabio_must_close(name, value)) {
         route_draft_close(&f->d);
         fabio_tell(f, option, ROUTE_ERROR_CLOSED);
         return 0;
@@ -80,9 +80,6 @@ static int fabio_set_option(struct fabio *f, struct slice option, struct errmsg 
     }
     if (slice_is(name, "auth") && value.len > 0) {
         f->d.r.auth = ROUTE_AUTH_REQUIRED;
-    } else if ((slice_is(name, "allow") || slice_is(name, "deny")) && value.len > 0) {
-        f->d.r.auth = ROUTE_AUTH_REQUIRED;
-        fabio_tell(f, option, "routes know no addresses of clients, so this one has auth=required");
     } else if (slice_is(name, "redirect")) {
         f->elsewhere = true;
         fabio_tell(f, option, "no route can say this, so there is none");
@@ -133,8 +130,7 @@ void route_fabio(struct slice tag, const struct route_about *about, const struct
     const char *blank = tag.len == 0 ? NULL : memchr(tag.p, ' ', tag.len);
     const struct slice target = slice_of(tag.p, blank == NULL ? tag.len : (size_t)(blank - tag.p));
     const char *slash = target.len == 0 ? NULL : memchr(target.p, '/', target.len);
-    const bool is_host = about->rules >= FEATURE_ROUTE_POOLS && target.len > 0 &&
-                         memchr(target.p, ':', target.len) == NULL;
+    const bool is_host = target.len > 0 && memchr(target.p, ':', target.len) == NULL;
     if (slash == NULL && !is_host) { /* a port, for TCP */
         return;
     }
@@ -146,10 +142,8 @@ void route_fabio(struct slice tag, const struct route_about *about, const struct
     f.d.r.match = ROUTE_PREFIX;
     f.d.has_match = true;
     const struct route_pool_name pool = route_pool_of_fabio(target);
-    if (about->rules >= FEATURE_ROUTE_POOLS) {
-        f.d.r.pool = slice_str(pool.text);
-        f.d.r.import_priority = fabio_priority(host, f.d.r.path);
-    }
+    f.d.r.pool = slice_str(pool.text);
+    f.d.r.import_priority = fabio_priority(host, f.d.r.path);
     if (rc == 0 || about->closes) {
         const int options_rc =
             fabio_set_options(&f, target.p + target.len, tag.p + tag.len, rc == 0 ? &e : NULL);

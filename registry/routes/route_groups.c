@@ -101,7 +101,7 @@ static void classes_read_table(struct instance_classes *classes, struct slice pr
         uint64_t values[3];
         stored_must(tx_get(to->tx, T_SERVICES, instance_key, &record) ? 0 : E_CORRUPT, "index row");
         stored_must(reg_service_decode(record, &instance), "service");
-        route_publishers_summarize(&instance, to->rules, values);
+        route_publishers_summarize(&instance, values);
         struct instance_class *class = classes_count(classes, values);
         if (!class->members.passes) {
             classes_read_checks(to, class, &instance);

@@ -47,7 +47,7 @@ static void health_scan_table(struct route_target *to,
         struct reg_service instance;
         stored_must(tx_get(to->tx, T_SERVICES, instance_key, &record) ? 0 : E_CORRUPT, "index row");
         stored_must(reg_service_decode(record, &instance), "service");
-        const uint64_t hash = route_published(&instance, to->rules);
+        const uint64_t hash = route_published(&instance);
         if (hash_map_find(passing, hash) == NULL) {
             health_add_instance(to, &instance, hash, passing);
         }

@@ -22,13 +22,4 @@ void route_traefik(const struct reg_service *s,
                    const struct route_about *about,
                    const struct route_sink *to);
 
-/* The same before FEATURE_ROUTE_OPTIONS: one tag, of which the rest is passed over. @tag of Traefik
- * stands behind "traefik.http.routers.". */
-void route_fabio_before(struct slice tag,
-                        const struct route_about *about,
-                        const struct route_sink *to);
-void route_traefik_before(struct slice tag,
-                          const struct route_about *about,
-                          const struct route_sink *to);
-
 #endif

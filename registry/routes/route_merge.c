@@ -151,7 +151,7 @@ static void gather_instance(struct merge *m, struct slice record, uint64_t hash)
     }
     (void)snprintf(m->instance, sizeof m->instance, "instance %.*s", (int)s.id.len, s.id.p);
     merge_add_set(m, &(struct set){.hash = hash, .index = s.create_index, .count = 1});
-    route_publish(&s, m->to->rules, &sink);
+    route_publish(&s, &sink);
 }
 
 /* Returns the number of records that were read. */
@@ -168,7 +168,7 @@ static size_t gather_records(struct merge *m, struct slice prefix)
     for (; more && may_read(m); more = live_next(&l, &k, &at), count++) {
         stored_must(tx_find(services, at, &record) ? 0 : E_CORRUPT, "index row");
         stored_must(reg_service_decode(record, &s), "service");
-        const uint64_t hash = route_published(&s, m->to->rules);
+        const uint64_t hash = route_published(&s);
         if (publishes_new_set(m, hash, s.create_index)) {
             gather_instance(m, record, hash);
         }
@@ -216,15 +216,13 @@ static void gather_preview(struct merge *m, const struct reg_kv *entry, const ch
 static bool gather_release_key(struct merge *m, const struct reg_kv *entry, const char *where)
 {
     struct slice service;
-    if (m->to->rules >= FEATURE_ROUTE_SPLITS && route_split_is_key(entry->key, &service) &&
-        route_split_is_value(entry->value)) {
+    if (route_split_is_key(entry->key, &service) && route_split_is_value(entry->value)) {
         if (route_split_parse(entry->value, &m->split, NULL) != 0) {
             m->split.n_groups = 0;
         }
         return true;
     }
-    if (m->to->rules >= FEATURE_ROUTE_RELEASES &&
-        route_preview_is_entry(entry->key, entry->value, &service)) {
+    if (route_preview_is_entry(entry->key, entry->value, &service)) {
         gather_preview(m, entry, where);
         return true;
     }
@@ -260,11 +258,8 @@ static void gather_keys(struct merge *m)
                 gather_release_key(m, &e, where)) {
                 continue;
             }
-            struct route_about about = {.where = where,
-                                        .id = id,
-                                        .source = ROUTE_KV,
-                                        .rules = m->to->rules,
-                                        .closes = m->to->rules >= FEATURE_CLOSED_ROUTES};
+            struct route_about about = {
+                .where = where, .id = id, .source = ROUTE_KV, .closes = true};
             merge_add_set(m, &(struct set){.index = e.modify_index, .created = e.create_index});
             (void)route_text(e.value, &about, &sink);
         }
@@ -439,7 +434,7 @@ static void write_route(struct route_target *to,
     bool content = old.len == 0 || !reg_route_same_content(buf_slice(&row), old);
     if (old.len > 0) {
         stored_must(reg_route_decode(old, &was), "route");
-        if (now->source != ROUTE_KV || (to->rules >= FEATURE_ROUTE_RELEASES && route_is_preview(now))) {
+        if (now->source != ROUTE_KV || route_is_preview(now)) {
             now->create_index = was.create_index;
             now->modify_index = content ? now->modify_index : was.modify_index;
         }
@@ -571,8 +566,7 @@ void route_merge(struct route_target *to, struct slice name)
     write_routes(&m, to, &out);
     must_have(&m.errors);
     write_errors(&m, to, &out);
-    if (to->r != NULL && to->r->feature_version >= FEATURE_LAZY_DERIVED_DATA &&
-        gc_has_lagged(to->r)) {
+    if (to->r != NULL && gc_has_lagged(to->r)) {
         out.content = out.content || out.left; /* route.c may have passed over what was not left */
         out.any = true;
     }

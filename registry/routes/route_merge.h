@@ -9,8 +9,6 @@
 struct route_target {
     struct tx *tx;
     struct reg *r; /* NULL: nobody is told */
-    uint8_t
-        rules; /* by which routes are read: feature version of the entry, or of the file's newest */
     uint64_t index;
     uint32_t seq;     /* of tombstones */
     unsigned cost_us; /* of what was merged, as it takes on a slow machine; the same everywhere */

@@ -2,7 +2,7 @@
  * `api_path`, `auth_required`, `rate_limit` and `routes`.
  *
  * Imported routes are always stored, and the setting `route_imports` decides whether a server shows
- * them. All of this requires FEATURE_METADATA_ROUTES. Pure. */
+ * them. Pure. */
 #ifndef REGISTRY_ROUTE_METADATA_H_
 #define REGISTRY_ROUTE_METADATA_H_
 

@@ -39,7 +39,7 @@ static uint64_t hash_options(const struct reg_service *s, uint64_t h)
     return h;
 }
 
-uint64_t route_published(const struct reg_service *s, uint8_t rules)
+uint64_t route_published(const struct reg_service *s)
 {
     bool routers = false;
     uint64_t h = s->routes.len > 0 ? hash64(0, s->routes) : 0;
@@ -58,10 +58,8 @@ uint64_t route_published(const struct reg_service *s, uint8_t rules)
             routers = routers || slice_starts(value, traefik_prefix);
         }
     }
-    if (rules >= FEATURE_METADATA_ROUTES) {
-        h = route_metadata_hash(s->meta, h);
-    }
-    return routers && rules >= FEATURE_ROUTE_OPTIONS ? hash_options(s, h) : h;
+    h = route_metadata_hash(s->meta, h);
+    return routers ? hash_options(s, h) : h;
 }
 
 /* Is @key another key of @meta with a number from 2 on behind it? */
@@ -147,7 +145,7 @@ static bool publish_meta(const struct reg_service *s,
         (void)snprintf(where, sizeof where, "Meta %.*s", (int)key.len, key.p); /* cut if it must */
         about->id = key.p[5] == '-' ? slice_of(key.p + 6, key.len - 6) : slice_of(NULL, 0);
         const struct slice text = joined(s->meta, key, value, &join);
-        if (about->rules >= FEATURE_METADATA_ROUTES && key.p[5] == 's') {
+        if (key.p[5] == 's') {
             native = route_metadata_list(s->meta, text, about, to) || native;
         } else {
             native = route_text(text, about, to) > 0 || native;
@@ -164,18 +162,14 @@ static struct slice behind(struct slice tag, struct slice prefix)
 
 static void publish_tag(struct slice tag, struct route_about *about, const struct route_sink *to)
 {
-    const bool before = about->rules < FEATURE_ROUTE_OPTIONS;
     about->where = "a tag";
     if (slice_starts(tag, tag_prefix)) {
         about->source = ROUTE_TAG;
         (void)route_text(behind(tag, tag_prefix), about, to);
     } else if (slice_starts(tag, fabio_prefix)) {
         about->source = ROUTE_FABIO;
-        about->where = before ? about->where : ROUTE_WHERE_FABIO;
-        (before ? route_fabio_before : route_fabio)(behind(tag, fabio_prefix), about, to);
-    } else if (before && slice_starts(tag, traefik_prefix)) {
-        about->source = ROUTE_TRAEFIK;
-        route_traefik_before(behind(tag, traefik_prefix), about, to);
+        about->where = ROUTE_WHERE_FABIO;
+        route_fabio(behind(tag, fabio_prefix), about, to);
     }
 }
 
@@ -189,11 +183,9 @@ static void publish_tags(const struct reg_service *s,
     while (reg_list_next(&it, &tag)) {
         publish_tag(tag, about, to);
     }
-    if (about->rules >= FEATURE_ROUTE_OPTIONS) {
-        about->source = ROUTE_TRAEFIK;
-        about->where = ROUTE_WHERE_TRAEFIK;
-        route_traefik(s, about, to);
-    }
+    about->source = ROUTE_TRAEFIK;
+    about->where = ROUTE_WHERE_TRAEFIK;
+    route_traefik(s, about, to);
 }
 
 bool route_where_is_import(struct slice where)
@@ -222,12 +214,10 @@ static bool has_route_tag(const struct reg_service *s)
     return false;
 }
 
-void route_publish(const struct reg_service *s, uint8_t rules, const struct route_sink *to)
+void route_publish(const struct reg_service *s, const struct route_sink *to)
 {
-    struct route_about about = {.source = ROUTE_META,
-                                .rules = rules,
-                                .revision = revision_of(s, to),
-                                .closes = rules >= FEATURE_CLOSED_ROUTES};
+    struct route_about about = {
+        .source = ROUTE_META, .revision = revision_of(s, to), .closes = true};
     const bool native = publish_meta(s, &about, to);
     publish_tags(s, &about, to);
     if (s->routes.len > 0) {
@@ -236,7 +226,7 @@ void route_publish(const struct reg_service *s, uint8_t rules, const struct rout
         (void)route_text(s->routes, &about, to);
     }
     /* A base path would expose paths that the instance's own routes omit or protect. */
-    if (rules >= FEATURE_METADATA_ROUTES && !native && s->routes.len == 0 && !has_route_tag(s)) {
+    if (!native && s->routes.len == 0 && !has_route_tag(s)) {
         route_metadata_base_path(s->meta, &about, to);
     }
 }
@@ -261,10 +251,9 @@ static void on_searched_error(void *arg, const char *where, const char *text)
     (void)text;
 }
 
-void route_locate_path_list(const struct reg_service *s, uint8_t rules, struct buf *where)
+void route_locate_path_list(const struct reg_service *s, struct buf *where)
 {
-    struct path_list_search search = {
-        {.source = ROUTE_META, .rules = rules, .closes = rules >= FEATURE_CLOSED_ROUTES}, where};
+    struct path_list_search search = {{.source = ROUTE_META, .closes = true}, where};
     const struct route_sink sink = {on_searched_route, on_searched_error, &search};
     (void)publish_meta(s, &search.about, &sink); /* the sink has the result */
 }

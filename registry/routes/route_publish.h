@@ -8,12 +8,12 @@
 
 #include "registry/routes/route_text.h"
 
-/* A hash of all that it publishes, as @rules have it; 0: nothing. Cheap where there is nothing. */
-uint64_t route_published(const struct reg_service *s, uint8_t rules);
-/* Hand over its routes and errors, as @rules have it (route_about.rules). */
-void route_publish(const struct reg_service *s, uint8_t rules, const struct route_sink *to);
+/* A hash of all that it publishes; 0: nothing. Cheap where there is nothing. */
+uint64_t route_published(const struct reg_service *s);
+/* Hand over its routes and errors. */
+void route_publish(const struct reg_service *s, const struct route_sink *to);
 /* Writes "Meta KEY" to the empty @where, for the first key of @s that has plain paths, if any. */
-void route_locate_path_list(const struct reg_service *s, uint8_t rules, struct buf *where);
+void route_locate_path_list(const struct reg_service *s, struct buf *where);
 
 /* The keys of operators: "routes/<service>/<id>". False: @key is none of them. With a name in
  * capitals, or without an id, @id is empty. */

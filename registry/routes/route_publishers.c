@@ -9,19 +9,17 @@
 /* A merge reads at most 65,536 instances (READ_MAX in route_merge.c). */
 enum { INDEXED_MIN = 64, INDEXED_MAX = 65536 };
 
-void route_publishers_summarize(const struct reg_service *instance,
-                                uint8_t rules,
-                                uint64_t values[3])
+void route_publishers_summarize(const struct reg_service *instance, uint64_t values[3])
 {
-    values[PUBLISHED_HASH] = route_published(instance, rules);
+    values[PUBLISHED_HASH] = route_published(instance);
     values[PUBLISHED_INDEX] = instance->create_index;
     values[PUBLISHED_TAGS] = hash64(0, instance->tags.raw);
 }
 
 static void publishers_summarize(void *arg, const struct reg_service *instance, uint64_t values[3])
 {
-    const struct publishing_service *service = arg;
-    route_publishers_summarize(instance, service->rules, values);
+    (void)arg;
+    route_publishers_summarize(instance, values);
 }
 
 static void publishers_release(struct publishing_service *service)
@@ -57,12 +55,9 @@ const struct instance_index *route_publishers_find(struct reg *r, struct slice p
                                            .position = recent_log_end(r->recent_instances),
                                            .prefix = prefix,
                                            .rows_max = INDEXED_MAX,
-                                           .summarize = publishers_summarize,
-                                           .arg = service};
-    const bool same_rules = service->rules == r->feature_version;
-    service->rules = r->feature_version;
+                                           .summarize = publishers_summarize};
     service->used_index = r->state.index;
-    const bool current = (same_rules && instance_index_update(&service->index, &source)) ||
+    const bool current = instance_index_update(&service->index, &source) ||
                          instance_index_build(&service->index, &source);
     if (!current || service->index.rows.len < INDEXED_MIN / 2) {
         publishers_release(service);

@@ -16,16 +16,13 @@ enum { PUBLISHED_HASH, PUBLISHED_INDEX, PUBLISHED_TAGS };
 struct route_publishers {
     struct publishing_service {
         struct key prefix; /* empty if the slot is free */
-        uint8_t rules;
         uint64_t used_index;
         struct instance_index index;
     } services[ROUTE_PUBLISHERS_SERVICES];
 };
 
-/* Computes the values of a row under the feature version @rules. */
-void route_publishers_summarize(const struct reg_service *instance,
-                                uint8_t rules,
-                                uint64_t values[3]);
+/* Computes the values of a row. */
+void route_publishers_summarize(const struct reg_service *instance, uint64_t values[3]);
 /* Returns the current index of the service with this prefix in T_BY_NAME, or NULL if it has none.
  * The index is valid until the next call. */
 const struct instance_index *route_publishers_find(struct reg *r, struct slice prefix);

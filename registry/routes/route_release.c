@@ -1,4 +1,4 @@
-/* Applies a service's split and previews to its merge, from feature version 15 on.
+/* Applies a service's split and previews to its merge.
  *
  * The versions of the routes are chosen once for production, among the instances with a share, and
  * once for each preview, among the instances with its tag. Each result then gets its guards. The
@@ -483,9 +483,8 @@ static bool release_has_versions(const struct merge *m)
 
 static bool release_is_needed(const struct merge *m)
 {
-    return m->to->rules >= FEATURE_ROUTE_RELEASES &&
-           (m->split.n_groups > 0 || m->previews.len > 0 ||
-            (m->has_protected && release_has_versions(m)));
+    return m->split.n_groups > 0 || m->previews.len > 0 ||
+           (m->has_protected && release_has_versions(m));
 }
 
 bool merge_apply_release(struct merge *m)

@@ -2,7 +2,6 @@
 
 #include "base/text/json_emit.h"
 #include "registry/core/reader.h"
-#include "registry/feature.h"
 #include "registry/routes/route_check.h"
 #include "registry/routes/route_json.h"
 #include "registry/routes/route_publish.h"
@@ -201,19 +200,14 @@ bool route_split_is_value(struct slice value)
     return rj_parse(value, &root) && split_member(&root, "Splits", &list);
 }
 
-static bool split_is_enabled(const struct reg_reader *reader)
-{
-    return reg_reader_feature_version(reader) >= FEATURE_ROUTE_SPLITS;
-}
-
 bool route_split_entry(struct reg_reader *reader, struct slice service, struct reg_kv *out)
 {
     struct buf key = BUF_INIT;
     struct slice named;
     route_split_key(&key, service);
-    const bool found =
-        split_is_enabled(reader) && buf_ok(&key) && route_split_is_key(buf_slice(&key), &named) &&
-        reg_kv_find(reader, buf_slice(&key), out) && route_split_is_value(out->value);
+    const bool found = buf_ok(&key) && route_split_is_key(buf_slice(&key), &named) &&
+                       reg_kv_find(reader, buf_slice(&key), out) &&
+                       route_split_is_value(out->value);
     buf_fini(&key);
     return found;
 }
@@ -223,8 +217,6 @@ bool route_split_find(struct reg_reader *reader, struct slice service, struct ro
     struct reg_kv entry;
     if (route_split_entry(reader, service, &entry) &&
         route_split_parse(entry.value, out, NULL) == 0) {
-        out->for_lookups =
-            out->for_lookups && reg_reader_feature_version(reader) >= FEATURE_SPLIT_LOOKUPS;
         return true;
     }
     out->n_groups = 0;
@@ -249,9 +241,6 @@ void route_splits_each(struct reg_reader *reader,
     struct reg_iter keys;
     struct reg_kv entry;
     struct slice service;
-    if (!split_is_enabled(reader)) {
-        return;
-    }
     const struct acl *caller = reg_read_as(reader, NULL);
     reg_kvs(reader, &keys, SLICE_LIT("routes/"), slice_of(NULL, 0));
     while (reg_kvs_next(&keys, &entry)) {

@@ -12,7 +12,7 @@
  * registry/selection/ applies a split to the instances.
  *
  * Functions that take a reader run inside a read transaction. They ignore the caller's permissions
- * for keys, and find no split before FEATURE_ROUTE_SPLITS. */
+ * for keys. */
 #ifndef REGISTRY_ROUTES_ROUTE_SPLIT_H_
 #define REGISTRY_ROUTES_ROUTE_SPLIT_H_
 
@@ -25,7 +25,7 @@ enum { SPLIT_GROUPS_MAX = 8, SPLIT_TOTAL = 100 };
 
 /* The instances without any of the tags form one more group, at the position @n_groups. */
 struct route_split {
-    bool for_lookups; /* it has an effect only from FEATURE_SPLIT_LOOKUPS on */
+    bool for_lookups;
     unsigned n_groups;
     struct split_group {
         char tag[ROUTE_ID_MAX + 1];
@@ -34,7 +34,7 @@ struct route_split {
 };
 
 /* Returns 0, or E_INVAL with the reason in @e. Any value of Lookups except `true` means false,
- * because earlier releases accept such a split. */
+ * because a stored split can have such a value. */
 int route_split_parse(struct slice text, struct route_split *out, struct errmsg *e);
 /* The member Lookups as a client has written it, for the checks of a write. */
 enum split_option {

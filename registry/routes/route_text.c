@@ -26,7 +26,6 @@ void route_draft_begin(struct route_draft *d, size_t input_len, const struct rou
     d->r.source = about->source;
     d->r.auth = about->auth;
     d->r.revision = about->revision;
-    d->rules = about->rules;
     d->closes = about->closes;
     buf_reset(&d->text);
     /* Once for the text of JSON, once for hosts in lower case, twice for a path with braces, once
@@ -91,7 +90,7 @@ static int add_method(struct route_draft *d, struct slice name, struct errmsg *e
         d->r.methods = (1U << ROUTE_VERBS) - 1;
         return 0;
     }
-    if (d->rules >= FEATURE_METADATA_ROUTES && slice_ieq(name, SLICE_LIT("ws"))) {
+    if (slice_ieq(name, SLICE_LIT("ws"))) {
         d->r.methods |= reg_route_method(SLICE_LIT("GET"));
         d->r.websocket = true;
         return 0;
@@ -99,13 +98,10 @@ static int add_method(struct route_draft *d, struct slice name, struct errmsg *e
     return err_set(e, E_INVAL, "\"%.*s\" is no method", name.len > 32 ? 32 : (int)name.len, name.p);
 }
 
-/* APISIX refuses lists that name something twice. Older servers keep it. */
-static bool is_again(const struct route_draft *d,
-                     const struct slice *items,
-                     unsigned n,
-                     struct slice item)
+/* APISIX refuses lists that name something twice. */
+static bool is_again(const struct slice *items, unsigned n, struct slice item)
 {
-    for (unsigned i = 0; d->rules >= FEATURE_ROUTE_OPTIONS && i < n; i++) {
+    for (unsigned i = 0; i < n; i++) {
         if (slice_eq(items[i], item)) {
             return true;
         }
@@ -116,7 +112,7 @@ static bool is_again(const struct route_draft *d,
 static int add_host(struct route_draft *d, struct slice host, struct errmsg *e)
 {
     const struct slice lower = lowered(d, host);
-    if (is_again(d, d->hosts, d->n_hosts, lower)) {
+    if (is_again(d->hosts, d->n_hosts, lower)) {
         return 0;
     }
     if (d->n_hosts == ROUTE_HOSTS_MAX) {
@@ -128,7 +124,7 @@ static int add_host(struct route_draft *d, struct slice host, struct errmsg *e)
 
 static int add_scope(struct route_draft *d, struct slice scope, struct errmsg *e)
 {
-    if (is_again(d, d->scopes, d->n_scopes, scope)) {
+    if (is_again(d->scopes, d->n_scopes, scope)) {
         return 0;
     }
     if (d->n_scopes == sizeof d->scopes / sizeof d->scopes[0]) {
@@ -439,7 +435,7 @@ static const struct route_field {
     {"conflicts", pass_over},
 };
 
-/* Fields of the route tables that applications keep, since FEATURE_METADATA_ROUTES. */
+/* Fields of the route tables that applications keep. */
 static const struct route_field table_fields[] = {
     {"authrequired", set_auth},
     {"description", pass_over},
@@ -454,29 +450,21 @@ static const struct route_field derived_fields[] = {
     {"importpriority", set_import_priority},
 };
 
-/* Do all servers know it? */
-static bool is_known(const struct route_draft *d, const struct route_field *f)
-{
-    const bool later = f->set == set_tls_name || f->set == set_verify;
-    return !later || d->rules >= FEATURE_ROUTE_OPTIONS;
-}
-
 /* NULL: there is none of that name. */
 static const struct route_field *field_of(const struct route_draft *d, struct slice name)
 {
     for (size_t i = 0; i < sizeof route_fields / sizeof route_fields[0]; i++) {
-        if (is_field(name, route_fields[i].name) && is_known(d, &route_fields[i])) {
+        if (is_field(name, route_fields[i].name)) {
             return &route_fields[i];
         }
     }
     for (size_t i = 0; i < sizeof table_fields / sizeof table_fields[0]; i++) {
-        if (d->rules >= FEATURE_METADATA_ROUTES && is_field(name, table_fields[i].name)) {
+        if (is_field(name, table_fields[i].name)) {
             return &table_fields[i];
         }
     }
     for (size_t i = 0; i < sizeof derived_fields / sizeof derived_fields[0]; i++) {
-        if (d->rules >= FEATURE_CLOSED_ROUTES && d->r.source == ROUTE_KV &&
-            is_field(name, derived_fields[i].name)) {
+        if (d->r.source == ROUTE_KV && is_field(name, derived_fields[i].name)) {
             return &derived_fields[i];
         }
     }
@@ -563,8 +551,7 @@ static int check_tls(const struct reg_route *r, struct errmsg *e)
 static int check_single_path(const struct route_draft *d, struct errmsg *e)
 {
     const struct slice path = d->r.path;
-    if (d->rules < FEATURE_METADATA_ROUTES || d->r.match == ROUTE_REGEX ||
-        memmem(path.p, path.len, ",/", 2) == NULL) {
+    if (d->r.match == ROUTE_REGEX || memmem(path.p, path.len, ",/", 2) == NULL) {
         return 0;
     }
     return err_set(e, E_INVAL, "path contains \",/\": separate routes with ';'");
@@ -631,8 +618,7 @@ static void name_it(struct route_draft *d)
 static void join_slashes(struct route_draft *d)
 {
     const struct slice path = d->r.path;
-    if (d->rules < FEATURE_ROUTE_OPTIONS || d->r.match == ROUTE_REGEX || path.len == 0 ||
-        memmem(path.p, path.len, "//", 2) == NULL) {
+    if (d->r.match == ROUTE_REGEX || path.len == 0 || memmem(path.p, path.len, "//", 2) == NULL) {
         return;
     }
     struct slice out = slice_of(d->text.p + d->text.len, 0);
@@ -671,8 +657,7 @@ void route_draft_end(struct route_draft *d, const struct errmsg *bad, const stru
         }
         return;
     }
-    if (d->rules >= FEATURE_CLOSED_ROUTES &&
-        (d->n_scopes > 0 || d->r.closure != ROUTE_NOT_CLOSED)) {
+    if (d->n_scopes > 0 || d->r.closure != ROUTE_NOT_CLOSED) {
         d->r.auth = ROUTE_AUTH_REQUIRED;
     }
     d->r.disabled = d->r.disabled || d->r.closure == ROUTE_CLOSES_OWN;
@@ -778,9 +763,8 @@ static void read_lines(struct reading *rd, struct slice text)
         rd->draft.source = slice_of(last_with_path, (size_t)(p - last_with_path));
         struct errmsg e;
         int rc = read_line(&rd->draft, line, &e);
-        if (rc == 0 && rd->draft.rules >= FEATURE_CLOSED_ROUTES &&
-            (memmem(line.p, line.len, ",auth=", 6) != NULL ||
-             memmem(line.p, line.len, ",scopes=", 8) != NULL)) {
+        if (rc == 0 && (memmem(line.p, line.len, ",auth=", 6) != NULL ||
+                        memmem(line.p, line.len, ",scopes=", 8) != NULL)) {
             rc = err_set(&e, E_INVAL, "separate options with spaces, not with commas");
             rd->draft.doubts |= DOUBT_RESTRICTION | DOUBT_PATH;
         }
@@ -916,13 +900,9 @@ unsigned route_text(struct slice text, const struct route_about *about, const st
 {
     struct reading rd = {.about = about, .to = to};
     struct rj_value v;
-    if (about->rules >= FEATURE_CLOSED_ROUTES) { /* as an editor on Windows can save it */
-        const bool has_bom = slice_starts(text, SLICE_LIT("\xef\xbb\xbf"));
-        text = slice_trim(slice_from(text, has_bom ? 3 : 0), " \t\r\n");
-    }
-    while (text.len > 0 && (*text.p == ' ' || *text.p == '\n' || *text.p == '\t')) {
-        text = slice_of(text.p + 1, text.len - 1);
-    }
+    /* An editor on Windows can save the text with a byte order mark. */
+    const bool has_bom = slice_starts(text, SLICE_LIT("\xef\xbb\xbf"));
+    text = slice_trim(slice_from(text, has_bom ? 3 : 0), " \t\r\n");
     if (text.len == 0 || (*text.p != '{' && *text.p != '[')) {
         read_lines(&rd, text);
     } else if (rj_parse(text, &v)) {

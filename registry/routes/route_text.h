@@ -5,8 +5,7 @@
  *
  * JSON when the text begins with "{" or "[": one route, a list of routes and lines, or an object
  * with a list. Names of fields match in any case, with or without "_". A bad route is told and left
- * out; the others stay. What comes out depends on the text and the rules alone
- * (registry/command.h), on every server. Pure. */
+ * out; the others stay. What comes out depends on the text alone, on every server. Pure. */
 #ifndef REGISTRY_ROUTE_TEXT_H_
 #define REGISTRY_ROUTE_TEXT_H_
 
@@ -25,8 +24,7 @@ struct route_about {
     const char *where; /* for errors: "Meta route-x" */
     struct slice id;   /* of the first route, further ones get ".2", ".3"; empty: a hash of each */
     uint8_t source;
-    uint8_t auth;  /* enum route_auth, for routes that do not set it */
-    uint8_t rules; /* by which it is read: feature version of the entry, or reg_feature_version() */
+    uint8_t auth; /* enum route_auth, for routes that do not set it */
     uint64_t revision;
     bool closes; /* the sink also gets closed routes in place of rejected ones (route_closure.h) */
 };
@@ -41,7 +39,6 @@ unsigned route_text(struct slice text,
 struct route_draft {
     struct reg_route r;
     const char *where;
-    uint8_t rules;
     bool has_match;
     bool has_auth;       /* the text has a valid option `auth` */
     bool closes;         /* as in struct route_about */

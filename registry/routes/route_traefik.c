@@ -265,7 +265,7 @@ static void add_middlewares(struct traefik *t, struct slice names, unsigned deep
                 n++;
             }
             type.len = n;
-            if (t->about->rules >= FEATURE_CLOSED_ROUTES && traefik_must_close(type)) {
+            if (traefik_must_close(type)) {
                 traefik_close(t, name);
             } else {
                 apply_effect(t, name, effect_of(type));
@@ -361,8 +361,7 @@ static int traefik_set_service(struct traefik *t, struct errmsg *e)
     if (named && (!is_of_tags(&name) ||
                   (!find_tag(t, kind, name, ".", &value) && !slice_ieq(name, t->s->name)))) {
         t->elsewhere = true;
-        if (t->about->rules >= FEATURE_CLOSED_ROUTES && slice_is(name, "noop@internal") &&
-            !t->redirects) {
+        if (slice_is(name, "noop@internal") && !t->redirects) {
             route_draft_close(&t->d); /* the usual way to block a path */
         }
         traefik_tell(t, name, "this is another service, so there is no route");
@@ -428,13 +427,9 @@ static void traefik_end_route(struct traefik *t, struct slice rule, const struct
     if (find_tag(t, "http.routers.", t->name, ".middlewares=", &names)) {
         add_middlewares(t, names, 0);
     }
-    if (t->about->rules >= FEATURE_CLOSED_ROUTES) {
-        traefik_check_options(t);
-    }
+    traefik_check_options(t);
     const int rc = traefik_set_service(t, &e);
-    if (t->about->rules >= FEATURE_ROUTE_POOLS) {
-        t->d.r.pool = slice_str(t->pool.text);
-    }
+    t->d.r.pool = slice_str(t->pool.text);
     if (!t->elsewhere) {
         route_draft_end(&t->d, rule_error != NULL ? rule_error : rc != 0 ? &e : NULL, t->to);
     } else if (t->about->closes) {
@@ -472,14 +467,12 @@ static void add_router(struct traefik *t, struct slice name, struct slice rule)
     traefik_begin_route(t, name, rule);
     if (route_traefik_rule(&t->d, rule, &e) == 0) {
         traefik_end_route(t, rule, NULL);
-    } else if (t->about->rules >= FEATURE_CLOSED_ROUTES) {
+    } else {
         (void)err_set(&e, E_INVAL,
                       "router %.*s: a route cannot express this rule; it supports Host, Method, "
                       "Path and PathPrefix, joined by && and ||",
                       (int)MIN(name.len, 64U), name.p);
         traefik_add_alternatives(t, rule, &e);
-    } else {
-        route_draft_end(&t->d, &e, t->to);
     }
 }
 

@@ -1,6 +1,6 @@
 /* Chooses among the versions of a route that the instances of a service publish.
  *
- * The first candidate with an ID wins, with these exceptions from feature version 14 on. A version
+ * The first candidate with an ID wins, with these exceptions. A version
  * waits until one of its instances passes. A stricter version of the same path wins. A protected
  * version that matches other requests stays under an ID of its own. Checks are read only if
  * versions differ, or if a new route could fail requests. */
@@ -54,11 +54,6 @@ static const struct hash_map *passing_sets(struct merge *m)
     return &m->passing;
 }
 
-static bool considers_health(const struct merge *m)
-{
-    return m->to->rules >= FEATURE_PASSING_ROUTES && m->to->r != NULL;
-}
-
 /* Returns the first of the @n candidates that is in use or has a passing instance, or NULL. */
 static const struct candidate *first_working(struct merge *m, const struct candidate *c, size_t n)
 {
@@ -87,7 +82,7 @@ static const struct candidate *choose_winner(struct merge *m, const struct candi
     for (size_t i = 1; i < n && !differ; i++) {
         differ = !reg_route_same_content(candidate_record(m, c), candidate_record(m, &c[i]));
     }
-    if (!differ || c->source == ROUTE_KV || !considers_health(m)) {
+    if (!differ || c->source == ROUTE_KV || m->to->r == NULL) {
         return c;
     }
     const struct candidate *working = first_working(m, c, n);
@@ -157,7 +152,7 @@ static bool must_wait(struct merge *m,
                       size_t n,
                       const struct reg_route *route)
 {
-    if (!considers_health(m) || m->mode == MERGE_PREVIEW) {
+    if (m->to->r == NULL || m->mode == MERGE_PREVIEW) {
         return false;
     }
     const bool disrupts =
@@ -184,7 +179,7 @@ void merge_add_remark(struct merge *m, struct slice id, uint8_t source, const ch
  * override each other on purpose, and the IDs of imports are not the user's choice. */
 static void report_repeated_id(struct merge *m, const struct candidate *c, size_t n)
 {
-    for (size_t i = 1; i < n && m->to->rules >= FEATURE_ROUTE_RELEASES; i++) {
+    for (size_t i = 1; i < n; i++) {
         const bool is_native = c[i].source > ROUTE_TRAEFIK && c[i].source < ROUTE_KV;
         if (is_native && c[i].set == c[i - 1].set && c[i].source == c[i - 1].source &&
             !reg_route_same_content(candidate_record(m, &c[i]), candidate_record(m, &c[i - 1]))) {
@@ -252,8 +247,7 @@ static bool keep_version(struct merge *m, size_t position, struct reg_route *rou
     char id[ROUTE_ID_MAX];
     (void)snprintf(id, sizeof id, "%.*s.%016llx", (int)MIN(route->id.len, sizeof id - 18),
                    route->id.p, (unsigned long long)match_hash(route));
-    if (considers_health(m) && !merge_is_stored(m, slice_str(id)) &&
-        first_working(m, c, 1) == NULL) {
+    if (m->to->r != NULL && !merge_is_stored(m, slice_str(id)) && first_working(m, c, 1) == NULL) {
         return false;
     }
     struct reg_route kept = *route;
@@ -301,7 +295,7 @@ static void keep_protected_versions_of(struct merge *m, size_t first, size_t n, 
 static void keep_protected_versions(struct merge *m)
 {
     const size_t n = m->candidates.len / sizeof(struct candidate);
-    if (m->to->rules < FEATURE_CLOSED_ROUTES || !m->has_protected) {
+    if (!m->has_protected) {
         return;
     }
     size_t room = ROUTES_PER_SERVICE_MAX - MIN(count_ids(m), (size_t)ROUTES_PER_SERVICE_MAX);
@@ -341,8 +335,7 @@ struct reg_route merge_limit_route(const struct merge *m)
  * The ID of that closed route sorts first, which keeps it within the limit. */
 static void close_if_too_many(struct merge *m)
 {
-    if (m->to->rules < FEATURE_CLOSED_ROUTES || !m->has_protected ||
-        (count_ids(m) <= ROUTES_PER_SERVICE_MAX && !m->has_too_many)) {
+    if (!m->has_protected || (count_ids(m) <= ROUTES_PER_SERVICE_MAX && !m->has_too_many)) {
         return;
     }
     merge_add_set(m, &(struct set){.count = m->n_instances});

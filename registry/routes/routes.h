@@ -38,7 +38,7 @@ void routes_unblock_sweep(struct reg *r);
 void routes_note_range_delete(struct reg *r);
 
 /* route_anew.c. Make all routes anew; deletions before are forgotten. The second: outside of apply,
- * for a file of a version that had none. */
+ * for a file that has none yet. */
 void routes_rebuild(struct reg *r);
 void routes_ensure(struct tables *t);
 /* Lets later entries merge the routes of every service again. Unchanged routes keep their indexes. */

@@ -99,7 +99,7 @@ static void count_bad(void *arg, const char *where, const char *text)
 static void compare_routes(struct slice bytes)
 {
     struct outcome o = {0, 0};
-    const struct route_about about = {.where = "here", .rules = FEATURE_VERSION};
+    const struct route_about about = {.where = "here"};
     const struct route_sink sink = {count_good, count_bad, &o};
     char *line = strndup(bytes.p, bytes.len); /* up to the first NUL */
     assert(line != NULL);

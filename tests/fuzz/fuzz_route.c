@@ -144,7 +144,7 @@ static void metadata(struct slice text, const struct route_sink *to)
         reg_list_add(&lb, SLICE_LIT("/base"));
         const struct reg_service s = {.meta = reg_list_end(&lb)};
         if (buf_ok(&list)) {
-            route_publish(&s, FEATURE_VERSION, to);
+            route_publish(&s, to);
         }
         buf_fini(&list);
     }
@@ -154,15 +154,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct route_sink sink = {on_route, on_error, NULL};
     struct slice text = slice_of((const char *)data, size);
-    struct route_about about = {
-        .where = "x", .source = ROUTE_KV, .rules = FEATURE_VERSION, .closes = true};
+    struct route_about about = {.where = "x", .source = ROUTE_KV, .closes = true};
     (void)route_text(text, &about, &sink); /* how many does not matter */
     route_fabio(text, &about, &sink);
     traefik(text, &about, &sink);
     metadata(text, &sink);
-    about.rules = FEATURE_ROUTE_OPTIONS - 1;
-    about.closes = false;
-    route_fabio_before(text, &about, &sink);
-    route_traefik_before(text, &about, &sink);
     return 0;
 }

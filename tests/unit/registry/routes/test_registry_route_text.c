@@ -93,11 +93,9 @@ static const char *said(void)
     return out.p;
 }
 
-static uint8_t rules = FEATURE_VERSION;
-
 static const char *read_text(const char *text, uint8_t source)
 {
-    struct route_about about = {.where = "T", .source = source, .rules = rules};
+    struct route_about about = {.where = "T", .source = source};
     buf_reset(&out);
     (void)route_text(slice_str(text), &about, &sink);
     return said();
@@ -201,15 +199,6 @@ static void texts_say_what_they_say(void **state)
                         "exact /x plugins={\"kong\":[]}");
 }
 
-static void what_some_servers_do_not_know_is_unknown(void **state)
-{
-    (void)state;
-    rules = FEATURE_ROUTE_OPTIONS - 1;
-    assert_string_equal(read_text("/x scheme=https tls_name=a.b; /y", ROUTE_META),
-                        "(T) unknown field \"tls_name\" | exact /y");
-    rules = FEATURE_VERSION;
-}
-
 static void expressions_are_those_that_all_gateways_read_alike(void **state)
 {
     static const char *const good[] = {"/a.b",   "/a\\.b", "/[a-z0-9_-]+/x?", "/(a|b(c|d))/\\d+",
@@ -275,13 +264,13 @@ static void meta_tags_and_body_are_read(void **state)
     s.meta = list_of(&m, meta, 14);
     s.tags = list_of(&t, tags, 2);
     buf_reset(&out);
-    route_publish(&s, FEATURE_VERSION, &sink);
+    route_publish(&s, &sink);
     assert_string_equal(said(),
                         "GET exact /a id=a rev=12 | exact /a2 id=a.2 rev=12 | "
                         "exact /b scopes=x id=b auth=required prio=4 rev=12 | "
                         "exact /c id=c-2 rev=12 | "
                         "exact /r rev=12 | PUT exact /t rev=12 | exact /body id=x rev=3");
-    assert_int_not_equal(route_published(&s, FEATURE_VERSION), 0);
+    assert_int_not_equal(route_published(&s), 0);
     buf_fini(&m);
     buf_fini(&t);
 }
@@ -292,9 +281,9 @@ static void what_publishes_nothing_is_found_out_by_looking_at_names(void **state
     struct buf m = BUF_INIT;
     struct reg_service s = {.port = 1};
     (void)state;
-    assert_int_equal(route_published(&s, FEATURE_VERSION), 0);
+    assert_int_equal(route_published(&s), 0);
     s.meta = list_of(&m, meta, 4);
-    assert_int_equal(route_published(&s, FEATURE_VERSION), 0);
+    assert_int_equal(route_published(&s), 0);
     buf_fini(&m);
 }
 
@@ -303,7 +292,7 @@ struct import {
     const char *says;
 };
 
-static void check_imports(const struct import *rows, size_t n, uint8_t by)
+static void check_imports(const struct import *rows, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
         struct buf t = BUF_INIT;
@@ -314,7 +303,7 @@ static void check_imports(const struct import *rows, size_t n, uint8_t by)
         struct reg_service s = {
             .name = SLICE_LIT("shop"), .port = 80, .tags = list_of(&t, rows[i].tags, tags)};
         buf_reset(&out);
-        route_publish(&s, by, &sink);
+        route_publish(&s, &sink);
         if (strcmp(said(), rows[i].says) != 0) {
             fail_msg("%s\n  says     %s\n  expected %s", rows[i].tags[0], out.p, rows[i].says);
         }
@@ -356,7 +345,7 @@ static void tags_for_fabio_are_imported(void **state)
         {{"urlprefix-${DC}.org/"}, FABIO "host must not contain '$'"},
     };
     (void)state;
-    check_imports(rows, sizeof rows / sizeof rows[0], FEATURE_VERSION);
+    check_imports(rows, sizeof rows / sizeof rows[0]);
 }
 
 static void rules_of_traefik_are_imported(void **state)
@@ -395,7 +384,7 @@ static void rules_of_traefik_are_imported(void **state)
         {{"traefik.http.routers.r.priority=7", "traefik.enable=true"}, ""},
     };
     (void)state;
-    check_imports(rows, sizeof rows / sizeof rows[0], FEATURE_VERSION);
+    check_imports(rows, sizeof rows / sizeof rows[0]);
 }
 
 static void what_else_is_said_of_a_router_counts(void **state)
@@ -437,33 +426,7 @@ static void what_else_is_said_of_a_router_counts(void **state)
          TRAEFIK "router r: port: the service has no such port, so there is no route"},
     };
     (void)state;
-    check_imports(rows, sizeof rows / sizeof rows[0], FEATURE_VERSION);
-}
-
-static void older_servers_read_a_rule_only(void **state)
-{
-    static const struct import rows[] = {
-        {{"urlprefix-/admin auth=staff"}, "prefix /admin"},
-        {{RULE, ROUTER "middlewares=basic-auth@file", "traefik.enable=false"}, "prefix /api id=r"},
-    };
-    (void)state;
-    check_imports(rows, sizeof rows / sizeof rows[0], FEATURE_ROUTE_OPTIONS - 1);
-}
-
-static void version_13_closes_no_route(void **state)
-{
-    static const struct import rows[] = {
-        {{"route:/admin/* auth=required timout=3s"}, "(a tag) unknown field \"timout\""},
-        {{"route:/x scopes=a"}, "exact /x scopes=a"},
-        {{"urlprefix-/admin allow=ip:10.0.0.0/8"},
-         FABIO "allow=ip:10.0.0.0/8: routes know no addresses of clients, so this one has "
-               "auth=required | prefix /admin auth=required"},
-        {{"traefik.http.routers.r.rule=Host(`a.org`) || Path(`/x`)"},
-         TRAEFIK "a rule of Traefik that cannot be imported"},
-        {{RULE, ROUTER "tls.options=strict@file"}, "prefix /api id=r"},
-    };
-    (void)state;
-    check_imports(rows, sizeof rows / sizeof rows[0], FEATURE_CLOSED_ROUTES - 1);
+    check_imports(rows, sizeof rows / sizeof rows[0]);
 }
 
 static void on_checked(void *arg, const struct reg_route *r)
@@ -545,7 +508,7 @@ static void odd_tags_make_no_odd_routes(void **state)
             tags[i] = text.p + at[i];
         }
         struct reg_service s = {.name = SLICE_LIT("m"), .port = 80, .tags = list_of(&t, tags, n)};
-        route_publish(&s, FEATURE_VERSION, &counted);
+        route_publish(&s, &counted);
         buf_fini(&text);
         buf_fini(&t);
     }
@@ -562,14 +525,14 @@ static void what_else_is_said_of_a_router_is_published(void **state)
     (void)state;
     for (unsigned n = 0; n < 4; n++) {
         s.tags = list_of(&t, tags, n);
-        of[n] = route_published(&s, FEATURE_VERSION);
+        of[n] = route_published(&s);
     }
     assert_int_equal(of[0], 0);
     assert_int_not_equal(of[1], of[0]);
     assert_int_not_equal(of[2], of[1]);
     assert_int_equal(of[3], of[2]);
     s.tags = list_of(&t, tags + 1, 2);
-    assert_int_equal(route_published(&s, FEATURE_VERSION), 0);
+    assert_int_equal(route_published(&s), 0);
     buf_fini(&t);
 }
 
@@ -577,7 +540,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(texts_say_what_they_say),
-        cmocka_unit_test(what_some_servers_do_not_know_is_unknown),
         cmocka_unit_test(expressions_are_those_that_all_gateways_read_alike),
         cmocka_unit_test(a_thousand_routes_are_enough),
         cmocka_unit_test(meta_tags_and_body_are_read),
@@ -585,8 +547,6 @@ int main(void)
         cmocka_unit_test(tags_for_fabio_are_imported),
         cmocka_unit_test(rules_of_traefik_are_imported),
         cmocka_unit_test(what_else_is_said_of_a_router_counts),
-        cmocka_unit_test(older_servers_read_a_rule_only),
-        cmocka_unit_test(version_13_closes_no_route),
         cmocka_unit_test(odd_tags_make_no_odd_routes),
         cmocka_unit_test(what_else_is_said_of_a_router_is_published),
     };

@@ -52,8 +52,7 @@ static int by_rank(const void *a, const void *b)
 
 static void read_lines(struct routes *t, const char *lines)
 {
-    const struct route_about about = {
-        .where = lines, .id = SLICE_LIT("r"), .rules = FEATURE_VERSION};
+    const struct route_about about = {.where = lines, .id = SLICE_LIT("r")};
     const struct route_sink sink = {on_route, on_error, t};
     t->n = 0;
     (void)route_text(slice_str(lines), &about, &sink);
