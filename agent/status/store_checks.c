@@ -106,19 +106,17 @@ static void status_check_gateways(struct reg_reader *reader, bool imports)
     const int64_t now_ns = clock_wall_ns();
     struct buf text = BUF_INIT;
     struct gateway_record gateway;
-    struct reg_iter it;
-    unsigned seen = 0;
-    reg_kvs(reader, &it, SLICE_LIT(GATEWAY_PREFIX), slice_of(NULL, 0));
-    const bool has_gateways = gateway_record_next(&it, &seen, now_ns, &gateway);
-    reg_iter_end(&it);
+    struct job_reports reports;
+    job_reports_begin(&reports, reader, &gateway_jobs, now_ns);
+    const bool has_gateways = gateway_record_next(&reports, &gateway);
+    job_reports_end(&reports);
     if (!has_gateways) {
         return; /* the scan of the routes is not needed */
     }
     due_instances_sample(reader, imports, clock_mono_ms(), GATEWAY_OUTDATED_S * 1000);
     const struct gateway_due due = gateway_due_of(reader, now_ns);
-    seen = 0;
-    reg_kvs(reader, &it, SLICE_LIT(GATEWAY_PREFIX), slice_of(NULL, 0));
-    while (gateway_record_next(&it, &seen, now_ns, &gateway)) {
+    job_reports_begin(&reports, reader, &gateway_jobs, now_ns);
+    while (gateway_record_next(&reports, &gateway)) {
         const enum gateway_state state = gateway_record_state(&gateway, due);
         if (state == GATEWAY_WAITING
                 ? gateway_record_waiting_ms(reader, &gateway, now_ns) / 1000 > GATEWAY_WAITING_MAX_S
@@ -130,7 +128,7 @@ static void status_check_gateways(struct reg_reader *reader, bool imports)
                            SLICE_ARGS(buf_slice(&text)));
         }
     }
-    reg_iter_end(&it);
+    job_reports_end(&reports);
     buf_fini(&text);
 }
 
@@ -237,15 +235,16 @@ static void status_check_sync(void *arg, const struct sync_report *sync)
     }
 }
 
-static void status_check_snapshot_agent(void *reader, const struct snapshot_agent_report *agent)
+static void status_check_snapshot_agent(void *arg, const struct snapshot_agent_report *agent)
 {
+    (void)arg;
     struct problem problem = {.source = FROM_STORE};
     struct buf cause = BUF_INIT;
     buf_printf(&cause, "The snapshot agent for %s on %s ", agent->path, agent->host);
     if (agent->error[0] != '\0') {
         problem.condition = CONDITION_BACKUP_FAILED;
         buf_printf(&cause, "has failed to save a snapshot: %s", agent->error);
-    } else if (snapshot_agent_is_overdue(reader, agent)) {
+    } else if (snapshot_agent_is_overdue(agent)) {
         problem.condition = CONDITION_BACKUP_OLD;
         buf_add_str(&cause, "has missed a snapshot of its interval of ");
         duration_format(&cause, agent->interval_ms * 1000000);
@@ -322,7 +321,7 @@ void status_check_store(const struct status_options *options,
     route_splits_each(reader, status_check_split, &(struct split_check){reader, imports});
     const struct sync_view syncs = sync_view_of_reader(reader, options->proposer);
     (void)sync_reports_each(&syncs, status_check_sync, NULL); /* nothing is hidden */
-    snapshot_agent_reports_each(reader, status_check_snapshot_agent, reader);
+    snapshot_agent_reports_each(reader, status_check_snapshot_agent, NULL);
     status_check_migration(reader);
     status_check_queries(options->stats, reader);
     reg_read_end(reader);

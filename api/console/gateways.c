@@ -15,17 +15,16 @@ unsigned gateways_visible(struct api_req *r, struct gateway_record **out)
     const int64_t now_ns = request_time_ms(r) * 1000000;
     struct buf *list = api_buf(r);
     struct gateway_record gateway;
-    struct reg_iter it;
-    unsigned seen = 0;
+    struct job_reports reports;
     /* A report is stored as a key, but needs service:read on the gateway's name instead. */
     const struct acl *acl = reg_read_as(r->reader, NULL);
-    reg_kvs(r->reader, &it, SLICE_LIT(GATEWAY_PREFIX), slice_of(NULL, 0));
-    while (gateway_record_next(&it, &seen, now_ns, &gateway)) {
+    job_reports_begin(&reports, r->reader, &gateway_jobs, now_ns);
+    while (gateway_record_next(&reports, &gateway)) {
         if (acl_may(r->acl, ACL_SERVICE, gateway.name, ACL_READ)) {
             buf_add(list, &gateway, sizeof gateway);
         }
     }
-    reg_iter_end(&it);
+    job_reports_end(&reports);
     (void)reg_read_as(r->reader, acl);
     *out = (void *)list->p;
     return (unsigned)(list->len / sizeof gateway);
@@ -52,7 +51,7 @@ static int64_t synced_ns(const struct gateway_record *gateway)
 {
     int64_t ns;
     for (int member = REPORT_REFUSED; member <= REPORT_WAITING; member++) {
-        if (gateway_record_date(gateway_record_member(gateway->raw[member], REPORT_SINCE), &ns)) {
+        if (job_report_date(gateway->raw[member], "Since", &ns)) {
             return ns;
         }
     }

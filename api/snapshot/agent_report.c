@@ -5,10 +5,8 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
-#include "base/date.h"
 #include "base/log/problems.h"
 #include "base/text/json_emit.h"
-#include "registry/core/age.h"
 #include "registry/routes/route_check.h"
 #include "registry/routes/route_json.h"
 
@@ -31,38 +29,40 @@ static void report_read_text(struct slice object,
     buf_fini(&text);
 }
 
-static uint64_t report_read_number(struct slice object,
-                                   const char *member,
-                                   uint64_t max,
-                                   uint64_t fallback)
+static int64_t snapshot_agent_interval_ms(const struct job_report *report)
 {
-    struct rj_value value;
-    return rj_member(object, member, &value) ? slice_to_u64_or(value.raw, max, fallback) : fallback;
+    return (int64_t)job_report_number(report->value, "IntervalMs", INTERVAL_MAX_MS, 0);
 }
 
-bool snapshot_agent_report_read(struct reg_reader *reader,
-                                const struct reg_kv *entry,
-                                struct snapshot_agent_report *out)
+static bool snapshot_agent_is_valid(const struct job_report *report)
 {
-    const uint64_t index = entry->modify_index;
-    const uint64_t restored_index = reg_restored_index(reader);
-    const uint64_t since_index = report_read_number(entry->value, "SinceIndex", index, index);
-    *out = (struct snapshot_agent_report){
-        .key = entry->key,
-        .name = slice_from(entry->key, strlen(SNAPSHOT_AGENT_PREFIX)),
-        .modify_index = index,
-        .interval_ms = (int64_t)report_read_number(entry->value, "IntervalMs", INTERVAL_MAX_MS, 0),
-        .since_index = MAX(since_index, restored_index)};
-    char since[SNAPSHOT_AGENT_TEXT_SIZE];
-    report_read_text(entry->value, "Since", since);
-    report_read_text(entry->value, "Host", out->host);
-    report_read_text(entry->value, "Path", out->path);
-    report_read_text(entry->value, "File", out->file);
-    if (index > restored_index) {
-        report_read_text(entry->value, "Error", out->error);
+    return snapshot_agent_name_check(report->name, NULL) == 0 &&
+           snapshot_agent_interval_ms(report) > 0;
+}
+
+const struct job_kind snapshot_agent_jobs = {.prefix = SNAPSHOT_AGENT_PREFIX,
+                                             .max_reports = SNAPSHOT_AGENTS_MAX,
+                                             .date_member = "Since",
+                                             .index_member = "SinceIndex",
+                                             .restarts_at_restore = true,
+                                             .is_valid = snapshot_agent_is_valid};
+
+void snapshot_agent_report_decode(struct reg_reader *reader,
+                                  const struct job_report *stored,
+                                  struct snapshot_agent_report *out)
+{
+    *out = (struct snapshot_agent_report){.key = stored->key,
+                                          .name = stored->name,
+                                          .interval_ms = snapshot_agent_interval_ms(stored),
+                                          .since_ns = stored->date_ns,
+                                          .since_index = stored->date_index,
+                                          .age_ms = stored->age_ms};
+    report_read_text(stored->value, "Host", out->host);
+    report_read_text(stored->value, "Path", out->path);
+    report_read_text(stored->value, "File", out->file);
+    if (stored->modify_index > reg_restored_index(reader)) {
+        report_read_text(stored->value, "Error", out->error);
     }
-    return snapshot_agent_name_check(out->name, NULL) == 0 && out->interval_ms > 0 &&
-           date_parse(slice_str(since), &out->since_ns) == 0;
 }
 
 void snapshot_agent_report_encode(struct buf *out, const struct snapshot_agent_report *report)
@@ -82,24 +82,21 @@ void snapshot_agent_reports_each(struct reg_reader *reader,
                                               const struct snapshot_agent_report *report),
                                  void *arg)
 {
-    struct reg_iter it;
-    struct reg_kv entry;
-    struct snapshot_agent_report report;
-    reg_kvs(reader, &it, SLICE_LIT(SNAPSHOT_AGENT_PREFIX), slice_of(NULL, 0));
-    for (unsigned seen = 0; seen < 2 * SNAPSHOT_AGENTS_MAX && reg_kvs_next(&it, &entry); seen++) {
-        if (snapshot_agent_report_read(reader, &entry, &report)) {
-            each(arg, &report);
-        }
+    struct job_reports reports;
+    struct job_report stored;
+    job_reports_begin(&reports, reader, &snapshot_agent_jobs, clock_wall_ns());
+    while (job_reports_next(&reports, &stored)) {
+        struct snapshot_agent_report report;
+        snapshot_agent_report_decode(reader, &stored, &report);
+        each(arg, &report);
     }
-    reg_iter_end(&it);
+    job_reports_end(&reports);
 }
 
-bool snapshot_agent_is_overdue(struct reg_reader *reader,
-                               const struct snapshot_agent_report *report)
+bool snapshot_agent_is_overdue(const struct snapshot_agent_report *report)
 {
     const int64_t late_ms = MIN(MAX(report->interval_ms, LATE_MIN_MS), LATE_MAX_MS);
-    return reg_age(reader, report->since_index, report->since_ns, clock_wall_ns()).min_ms >
-           report->interval_ms + late_ms;
+    return report->age_ms > report->interval_ms + late_ms;
 }
 
 int snapshot_agent_name_check(struct slice name, struct errmsg *e)

@@ -40,20 +40,18 @@ struct report_update {
     const struct report_request *in;
     struct snapshot_agent_report report; /* the new one */
     bool is_first_success;
-    unsigned others; /* the reports that remain */
-    struct reg_txn_op *ops;
-    unsigned n_ops;
 };
 
-/* Applies the request to the stored report of @key, or to an empty one. */
-static void update_own_report(struct report_update *update, struct slice key)
+/* Applies the request to the stored report of the agent, or to an empty one. */
+static void update_own_report(struct report_update *update)
 {
     const struct report_request *in = update->in;
     struct snapshot_agent_report *report = &update->report;
     struct reg_reader *reader = update->r->reader;
-    struct reg_kv stored;
-    if (!reg_kv_find(reader, key, &stored) ||
-        !snapshot_agent_report_read(reader, &stored, report)) {
+    struct job_report stored;
+    if (job_report_find(reader, &snapshot_agent_jobs, update->r->tail, &stored)) {
+        snapshot_agent_report_decode(reader, &stored, report);
+    } else {
         *report = (struct snapshot_agent_report){.since_ns = clock_wall_ns()};
     }
     update->is_first_success = in->file.len > 0 && report->file[0] == '\0';
@@ -72,64 +70,43 @@ static void update_own_report(struct report_update *update, struct slice key)
     }
 }
 
-/* Returns true if the agent continues the directory of @other. So it does if @other never had a
+/* Returns true if the agent continues the directory of @stored. So it does if @stored never had a
  * file, and differs only in a host name or in a path that has since been corrected. */
-static bool update_replaces(const struct report_update *update,
-                            const struct snapshot_agent_report *other)
+static bool update_replaces(void *arg, const struct job_report *stored)
 {
-    if (other->file[0] != '\0') {
-        return slice_is(update->in->previous, other->file);
+    const struct report_update *update = arg;
+    struct snapshot_agent_report other;
+    snapshot_agent_report_decode(update->r->reader, stored, &other);
+    if (other.file[0] != '\0') {
+        return slice_is(update->in->previous, other.file);
     }
-    return update->is_first_success && (strcmp(other->host, update->report.host) == 0 ||
-                                        strcmp(other->path, update->report.path) == 0);
-}
-
-static void update_other_report(void *arg, const struct snapshot_agent_report *other)
-{
-    struct report_update *update = arg;
-    if (slice_eq(other->name, update->r->tail)) {
-        return;
-    }
-    if (update->n_ops < REG_TXN_OPS_MAX && update_replaces(update, other)) {
-        update->ops[update->n_ops++] = (struct reg_txn_op){
-            .kind = REG_TXN_KV,
-            .kv = {.verb = REG_KV_DELETE, .key = api_copy(update->r, other->key)}};
-    } else {
-        update->others++;
-    }
+    return update->is_first_success && (strcmp(other.host, update->report.host) == 0 ||
+                                        strcmp(other.path, update->report.path) == 0);
 }
 
 /* The store is fresh. */
 static void snapshot_agent_store(struct api_req *r)
 {
-    struct report_update update = {.r = r,
-                                   .in = r->user,
-                                   .ops = api_alloc(r, REG_TXN_OPS_MAX * sizeof *update.ops),
-                                   .n_ops = 1};
-    struct buf *key = api_buf(r);
-    buf_printf(key, SNAPSHOT_AGENT_PREFIX "%.*s", SLICE_ARGS(r->tail));
+    struct report_update update = {.r = r, .in = r->user};
+    struct buf *value = api_buf(r);
+    struct buf *command = api_buf(r);
+    const struct job_write write = {&snapshot_agent_jobs, r->tail, value,
+                                    .replaces = update_replaces, .arg = &update};
     reg_read_begin(r->reader);
     const struct acl *caller = reg_read_as(r->reader, NULL);
-    update_own_report(&update, buf_slice(key));
-    snapshot_agent_reports_each(r->reader, update_other_report, &update);
+    update_own_report(&update);
+    snapshot_agent_report_encode(value, &update.report);
+    const bool fits = job_report_command(r, &write, command);
     (void)reg_read_as(r->reader, caller);
     reg_read_end(r->reader);
-    if (update.others >= SNAPSHOT_AGENTS_MAX && update.report.modify_index == 0) {
+    if (!fits) {
         api_reply_error(r, 507,
                         "The limit of %d snapshot agents has been reached. Delete the keys of "
                         "retired agents below " SNAPSHOT_AGENT_PREFIX,
                         SNAPSHOT_AGENTS_MAX);
         return;
     }
-    struct buf *value = api_buf(r);
-    struct buf *cmd = api_buf(r);
-    snapshot_agent_report_encode(value, &update.report);
-    update.ops[0] = (struct reg_txn_op){
-        .kind = REG_TXN_KV,
-        .kv = {.verb = REG_KV_SET, .key = buf_slice(key), .value = buf_slice(value)}};
-    reg_command_txn(cmd, &(struct reg_txn){.ops = update.ops, .n = update.n_ops});
-    cmd->failed = cmd->failed || !buf_ok(key) || !buf_ok(value);
-    api_propose(r, cmd, handler_on_true);
+    api_propose(r, command, handler_on_true);
 }
 
 void snapshot_agent_put(struct api_req *r)

@@ -1,9 +1,9 @@
-/* Values are not parsed further than they are needed: most members go out as they are stored. */
+/* Most members are returned as they are stored, so a record keeps them as JSON text. */
 #include "api/gateways/reports/gateway_record.h"
 
 #include <sys/param.h>
 
-#include "base/date.h"
+#include "base/text/json_emit.h"
 #include "registry/core/age.h"
 #include "registry/history/history.h"
 #include "registry/routes/due_instances.h"
@@ -12,11 +12,10 @@
 
 static const int64_t s_ms = 1000;
 
-const char *const report_members[REPORT_MEMBERS] = {
-    "Format", "Index", "Since", "Seen", "Refused", "Waiting", "Released", "Applied"};
+const char *const report_members[REPORT_MEMBERS] = {"Format",  "Index",   "Since",    "Seen",
+                                                    "Refused", "Waiting", "Released", "Applied"};
 static const enum rj_type report_types[REPORT_MEMBERS] = {
-    RJ_STRING, RJ_NUMBER, RJ_STRING, RJ_STRING, RJ_OBJECT, RJ_OBJECT, RJ_NUMBER,
-    RJ_OBJECT};
+    RJ_STRING, RJ_NUMBER, RJ_STRING, RJ_STRING, RJ_OBJECT, RJ_OBJECT, RJ_NUMBER, RJ_OBJECT};
 
 struct slice gateway_record_member(struct slice o, enum report_member m)
 {
@@ -25,46 +24,64 @@ struct slice gateway_record_member(struct slice o, enum report_member m)
     return found ? v.raw : slice_of(NULL, 0);
 }
 
-bool gateway_record_date(struct slice raw, int64_t *ns)
+static bool gateway_record_is_valid(const struct job_report *report)
 {
-    return raw.len > 2 && date_parse(slice_of(raw.p + 1, raw.len - 2), ns) == 0;
+    return report->name.len > 0 && gateway_record_member(report->value, REPORT_FORMAT).len > 0 &&
+           gateway_record_member(report->value, REPORT_INDEX).len > 0 &&
+           gateway_record_member(report->value, REPORT_SINCE).len > 0;
 }
 
-static uint64_t gateway_record_stored_index(const struct reg_kv *e, const char *name)
-{
-    struct rj_value v;
-    return rj_member(e->value, name, &v) ? slice_to_u64_or(v.raw, e->modify_index, e->modify_index)
-                                         : e->modify_index;
-}
+const struct job_kind gateway_jobs = {.prefix = GATEWAY_PREFIX,
+                                      .max_reports = GATEWAYS_MAX,
+                                      .date_member = "Seen",
+                                      .index_member = REPORT_SEEN_INDEX,
+                                      .retention_ms = GATEWAY_RETENTION_S * INT64_C(1000),
+                                      .is_valid = gateway_record_is_valid};
 
-bool gateway_record_read(const struct reg_kv *e, struct gateway_record *out)
+static void gateway_record_decode(const struct job_report *stored, struct gateway_record *out)
 {
-    const size_t prefix = sizeof GATEWAY_PREFIX - 1;
-    *out = (struct gateway_record){.name = slice_of(e->key.p + prefix, e->key.len - prefix)};
+    const struct slice value = stored->value;
+    const uint64_t index = stored->modify_index;
+    *out = (struct gateway_record){.name = stored->name,
+                                   .seen_ns = stored->date_ns,
+                                   .seen_index = stored->date_index,
+                                   .age_ms = stored->age_ms};
     for (int i = 0; i < REPORT_MEMBERS; i++) {
-        out->raw[i] = gateway_record_member(e->value, (enum report_member)i);
+        out->raw[i] = gateway_record_member(value, (enum report_member)i);
     }
-    out->seen_index = gateway_record_stored_index(e, REPORT_SEEN_INDEX);
-    out->waiting_index = gateway_record_stored_index(e, REPORT_WAITING_INDEX);
+    out->waiting_index = job_report_number(value, REPORT_WAITING_INDEX, index, index);
     struct rj_value flag;
-    out->reports_each_index = rj_member(e->value, REPORT_EACH_INDEX, &flag);
-    out->lists_instances = rj_member(e->value, REPORT_INSTANCES, &flag);
+    out->reports_each_index = rj_member(value, REPORT_EACH_INDEX, &flag);
+    out->lists_instances = rj_member(value, REPORT_INSTANCES, &flag);
     struct rj_value routes;
     struct rj_value clusters;
-    out->is_polled = rj_member(e->value, REPORT_ROUTES_INDEX, &routes) &&
-                     rj_member(e->value, REPORT_CLUSTERS_INDEX, &clusters);
+    out->is_polled = rj_member(value, REPORT_ROUTES_INDEX, &routes) &&
+                     rj_member(value, REPORT_CLUSTERS_INDEX, &clusters);
     if (out->is_polled) {
         out->polled = (struct polled_indexes){slice_to_u64_or(routes.raw, UINT64_MAX, 0),
                                               slice_to_u64_or(clusters.raw, UINT64_MAX, 0)};
     }
-    return out->name.len > 0 && out->raw[REPORT_FORMAT].len > 0 && out->raw[REPORT_INDEX].len > 0 &&
-           out->raw[REPORT_SINCE].len > 0 &&
-           gateway_record_date(out->raw[REPORT_SEEN], &out->seen_ns);
 }
 
-void gateway_record_measure(struct reg_reader *rd, struct gateway_record *p, int64_t now_ns)
+bool gateway_record_find(struct reg_reader *rd, struct slice name, struct gateway_record *out)
 {
-    p->age_ms = reg_age(rd, p->seen_index, p->seen_ns, now_ns).min_ms;
+    struct job_report stored;
+    if (!job_report_find(rd, &gateway_jobs, name, &stored)) {
+        *out = (struct gateway_record){.is_polled = false};
+        return false;
+    }
+    gateway_record_decode(&stored, out);
+    return true;
+}
+
+bool gateway_record_next(struct job_reports *reports, struct gateway_record *out)
+{
+    struct job_report stored;
+    if (!job_reports_next(reports, &stored)) {
+        return false;
+    }
+    gateway_record_decode(&stored, out);
+    return true;
 }
 
 int64_t gateway_record_waiting_ms(struct reg_reader *rd,
@@ -72,20 +89,19 @@ int64_t gateway_record_waiting_ms(struct reg_reader *rd,
                                   int64_t now_ns)
 {
     int64_t since_ns;
-    return gateway_record_date(gateway_record_member(p->raw[REPORT_WAITING], REPORT_SINCE),
-                               &since_ns)
+    return job_report_date(p->raw[REPORT_WAITING], "Since", &since_ns)
                ? reg_age(rd, p->waiting_index, since_ns, now_ns).min_ms
                : 0;
-}
-
-bool gateway_record_forgotten(const struct gateway_record *p)
-{
-    return p->age_ms > GATEWAY_FORGOTTEN_S * s_ms;
 }
 
 uint64_t gateway_record_index(const struct gateway_record *p)
 {
     return slice_to_u64_or(slice_digits(p->raw[REPORT_INDEX]), UINT64_MAX, 0);
+}
+
+uint64_t gateway_record_held_index(const struct gateway_record *p)
+{
+    return job_report_number(p->raw[REPORT_WAITING], "Index", UINT64_MAX, 0);
 }
 
 struct last_route_change {
@@ -140,7 +156,8 @@ uint64_t gateway_due_index(struct reg_reader *rd, int age_s, int64_t now_ns)
     reg_history(rd, &history);
     const uint64_t newest = reg_index(rd, REG_W_ROUTES, slice_of(NULL, 0)); /* 1 without routes */
     const uint64_t then = reg_index_before(rd, age_s * s_ms, now_ns);
-    /* If history starts after that time, as after a restore, only changes before its start are due. */
+    /* If history starts after that time, as after a restore, only changes before its start are due.
+     */
     struct last_route_change last = {rd, .limit = then != 0 ? then : history.from_index - 1};
     if (history.from_index == 0 || newest <= last.limit) {
         return newest > 1 ? newest : 0;
@@ -201,25 +218,6 @@ void gateway_record_explain(struct buf *out,
     }
 }
 
-bool gateway_record_next(struct reg_iter *it,
-                         unsigned *seen,
-                         int64_t now_ns,
-                         struct gateway_record *out)
-{
-    struct reg_kv e;
-    while (*seen < 2 * GATEWAYS_MAX && reg_kvs_next(it, &e)) {
-        ++*seen;
-        if (!gateway_record_read(&e, out)) {
-            continue;
-        }
-        gateway_record_measure(it->rd, out, now_ns);
-        if (!gateway_record_forgotten(out)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 void gateway_record_members(struct json *j, const struct gateway_record *p)
 {
     for (size_t i = 0; i < REPORT_MEMBERS; i++) {
@@ -229,5 +227,15 @@ void gateway_record_members(struct json *j, const struct gateway_record *p)
         } else {
             json_nil(j);
         }
+    }
+}
+
+void gateway_record_flags(struct json *j, bool reports_each_index, bool lists_instances)
+{
+    if (reports_each_index) {
+        json_emit(j, "?:?", J(REPORT_EACH_INDEX), J_BOOL(true));
+    }
+    if (lists_instances) {
+        json_emit(j, "?:?", J(REPORT_INSTANCES), J_BOOL(true));
     }
 }

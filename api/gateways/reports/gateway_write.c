@@ -1,18 +1,18 @@
-/* PUT /v1/routes/gateways/NAME and ...?release, and what is seen of gateways that poll. */
+/* PUT /v1/routes/gateways/NAME and ...?release, and the reports of gateways that poll. */
 #include "api/gateways/reports/gateway_write.h"
 
 #include "api/endpoints/common.h"
-#include "api/gateways/reports/gateway_record.h"
 #include "api/gateways/handlers.h"
+#include "api/gateways/reports/gateway_record.h"
 #include "base/clock.h"
 #include "base/date.h"
 #include "base/text/json_emit.h"
 #include "base/vector.h"
 #include "registry/routes/route_check.h"
 
-/* ---- what is written ---- */
+/* ---- encoding ---- */
 
-/* What it does not run: refused, or waiting. */
+/* The newer routes that a gateway has rejected, or holds back. */
 struct newer_in {
     uint64_t index;
     struct slice since;
@@ -44,7 +44,7 @@ static const struct decode_field report_fields[] = {
     DECODE_FIELD("Since", STR, struct report_in, since),
     DECODE_SUB("Refused", OBJECT, struct report_in, refused, &newer_object),
     DECODE_SUB("Waiting", OBJECT, struct report_in, waiting, &newer_object),
-    /* What GET shows may be sent back. */
+    /* A client may send back the result of a GET. */
     DECODE_SKIP("Name"),
     DECODE_SKIP("State"),
     DECODE_SKIP("Seen"),
@@ -56,60 +56,38 @@ static const struct decode_object report_object = {
     report_fields,   sizeof report_fields / sizeof report_fields[0],
     false,           false};
 
-/* The report that a key with this value is. */
-static bool report_of(const struct reg_kv *stored, struct gateway_record *out)
+/* Returns true if the stored @object has the member Index with the value @index. */
+static bool report_has_index(struct slice object, uint64_t index)
 {
-    const struct reg_kv e = {.key = SLICE_LIT(GATEWAY_PREFIX "x"),
-                             .value = stored->value,
-                             .modify_index = stored->modify_index};
-    return gateway_record_read(&e, out);
+    return object.len > 0 && job_report_number(object, "Index", UINT64_MAX, 0) == index;
 }
 
-/* The index that a raw member is; 0: there is none. */
-static uint64_t report_index(struct slice raw)
-{
-    return slice_to_u64_or(slice_digits(raw), UINT64_MAX, 0);
-}
-
-/* @given, else what the report before says of the same index (@same), else now. */
-static int64_t since_of(struct slice given, struct slice same, int64_t now_ns)
+/* Returns the date @given, or else the date in the JSON string @stored, or else the present. */
+static int64_t report_since(struct slice given, struct slice stored, int64_t now_ns)
 {
     int64_t ns;
-    return date_parse(given, &ns) == 0 || gateway_record_date(same, &ns) ? ns : now_ns;
+    return date_parse(given, &ns) == 0 ||
+                   (stored.len > 2 && date_parse(slice_of(stored.p + 1, stored.len - 2), &ns) == 0)
+               ? ns
+               : now_ns;
 }
 
-/* The date in the stored object @o, if that is about @index. */
-static struct slice since_at(struct slice o, uint64_t index)
-{
-    return report_index(gateway_record_member(o, REPORT_INDEX)) == index
-               ? gateway_record_member(o, REPORT_SINCE)
-               : slice_of(NULL, 0);
-}
-
-/* The member @m, unless @in says that there is none. @before: what the key has there now. */
-static void put_newer(struct json *j,
-                      enum report_member m,
-                      const struct newer_in *in,
-                      struct slice before,
-                      int64_t now_ns)
+/* Writes @in as the member @m, unless it is NULL. @stored is the member's previous value. */
+static void report_put_newer(struct json *j,
+                             enum report_member m,
+                             const struct newer_in *in,
+                             struct slice stored,
+                             int64_t now_ns)
 {
     if (in == NULL) {
         return;
     }
+    const struct slice since = report_has_index(stored, in->index)
+                                   ? gateway_record_member(stored, REPORT_SINCE)
+                                   : slice_of(NULL, 0);
     json_emit(j, "?:{Index:?,Since:?,Error:?}", J(report_members[m]), J(in->index),
-              J_DATE(since_of(in->since, since_at(before, in->index), now_ns)),
-              J(slice_of(in->error.p,
-                         in->error.len < GATEWAY_ERROR_MAX ? in->error.len : GATEWAY_ERROR_MAX)));
-}
-
-static void encode_flags(struct json *j, bool reports_each_index, bool lists_instances)
-{
-    if (reports_each_index) {
-        json_emit(j, "?:?", J(REPORT_EACH_INDEX), J_BOOL(true));
-    }
-    if (lists_instances) {
-        json_emit(j, "?:?", J(REPORT_INSTANCES), J_BOOL(true));
-    }
+              J_DATE(report_since(in->since, since, now_ns)),
+              J(slice_of(in->error.p, MIN(in->error.len, (size_t)GATEWAY_ERROR_MAX))));
 }
 
 /* Returns true if @in holds back a change that another updater of the gateway has applied according
@@ -117,141 +95,80 @@ static void encode_flags(struct json *j, bool reports_each_index, bool lists_ins
 static bool report_waits_for_applied_change(const struct report_in *in,
                                             const struct gateway_record *was)
 {
-    return in->waiting != NULL && in->index > 0 && in->index < in->waiting->index &&
-           was->raw[REPORT_WAITING].len == 0 &&
-           report_index(was->raw[REPORT_INDEX]) >= in->waiting->index;
+    return in->index > 0 && in->index < in->waiting->index && was->raw[REPORT_WAITING].len == 0 &&
+           gateway_record_index(was) >= in->waiting->index;
 }
 
-/* @stored: the key as it is now; its value may be empty. */
-static void encode_report(struct buf *out, const struct report_in *in, const struct reg_kv *stored)
+/* Writes the members that continue the hold of the previous report @was. */
+static void report_put_hold(struct json *j,
+                            const struct report_in *in,
+                            const struct gateway_record *was)
 {
-    const struct slice before = stored->value;
+    if (report_has_index(was->raw[REPORT_WAITING], in->waiting->index)) {
+        json_emit(j, "?:?", J(REPORT_WAITING_INDEX), J(was->waiting_index));
+    }
+    if (was->raw[REPORT_RELEASED].len > 0) { /* the updater has yet to read it */
+        json_emit(j, "?:?", J(report_members[REPORT_RELEASED]), J_RAW(was->raw[REPORT_RELEASED]));
+    } else if (report_waits_for_applied_change(in, was)) {
+        json_emit(j, "?:?", J(report_members[REPORT_RELEASED]), J(in->waiting->index));
+    }
+}
+
+static void report_encode_value(struct buf *out,
+                                const struct report_in *in,
+                                const struct gateway_record *was)
+{
     const int64_t now_ns = clock_wall_ns();
-    struct gateway_record was;
-    (void)report_of(stored, &was); /* what is missing stays empty */
+    const struct slice since =
+        gateway_record_index(was) == in->index ? was->raw[REPORT_SINCE] : slice_of(NULL, 0);
     struct json j = json_to(out);
     json_emit(&j, "{Format:?,Index:?,Since:?,Seen:?", J(in->format), J(in->index),
-              J_DATE(since_of(in->since, since_at(before, in->index), now_ns)), J_DATE(now_ns));
-    encode_flags(&j, in->each_index, in->lists_instances);
+              J_DATE(report_since(in->since, since, now_ns)), J_DATE(now_ns));
+    gateway_record_flags(&j, in->each_index, in->lists_instances);
     if (in->polled != NULL) {
         json_emit(&j, "?:?,?:?", J(REPORT_ROUTES_INDEX), J(in->polled->routes),
                   J(REPORT_CLUSTERS_INDEX), J(in->polled->clusters));
     }
-    put_newer(&j, REPORT_REFUSED, in->refused, was.raw[REPORT_REFUSED], now_ns);
-    put_newer(&j, REPORT_WAITING, in->waiting, was.raw[REPORT_WAITING], now_ns);
+    report_put_newer(&j, REPORT_REFUSED, in->refused, was->raw[REPORT_REFUSED], now_ns);
+    report_put_newer(&j, REPORT_WAITING, in->waiting, was->raw[REPORT_WAITING], now_ns);
     if (in->applied.len > 0) {
-        json_key(&j, report_members[REPORT_APPLIED]);
-        json_raw(&j, in->applied);
+        json_emit(&j, "?:?", J(report_members[REPORT_APPLIED]), J_RAW(in->applied));
     }
-    if (in->waiting != NULL && since_at(was.raw[REPORT_WAITING], in->waiting->index).len > 0) {
-        json_emit(&j, "?:?", J(REPORT_WAITING_INDEX), J(was.waiting_index));
-    }
-    if (in->waiting != NULL && was.raw[REPORT_RELEASED].len > 0) {
-        json_key(&j, report_members[REPORT_RELEASED]); /* it has not heard of that yet */
-        json_raw(&j, was.raw[REPORT_RELEASED]);
-    } else if (report_waits_for_applied_change(in, &was)) {
-        json_emit(&j, "?:?", J(report_members[REPORT_RELEASED]), J(in->waiting->index));
+    if (in->waiting != NULL) {
+        report_put_hold(&j, in, was);
     }
     json_obj_end(&j);
 }
 
-/* The report @before, whose gateway may take what waits. False: nothing does. */
-static bool encode_release(struct buf *out, const struct reg_kv *before)
+/* Encodes the report @held with a release of its hold. */
+static void report_encode_release(struct buf *out, struct gateway_record held)
 {
-    struct gateway_record p;
     struct json j = json_to(out);
-    if (!report_of(before, &p) || p.raw[REPORT_WAITING].len == 0) {
-        return false;
-    }
-    p.raw[REPORT_RELEASED] = gateway_record_member(p.raw[REPORT_WAITING], REPORT_INDEX);
+    held.raw[REPORT_RELEASED] = gateway_record_member(held.raw[REPORT_WAITING], REPORT_INDEX);
     json_obj(&j);
-    gateway_record_members(&j, &p);
-    encode_flags(&j, p.reports_each_index, p.lists_instances);
-    json_emit(&j, "?:?,?:?", J(REPORT_SEEN_INDEX), J(p.seen_index), J(REPORT_WAITING_INDEX),
-              J(p.waiting_index));
-    json_obj_end(&j);
-    return true;
+    gateway_record_members(&j, &held);
+    gateway_record_flags(&j, held.reports_each_index, held.lists_instances);
+    json_emit(&j, "?:?,?:?}", J(REPORT_SEEN_INDEX), J(held.seen_index), J(REPORT_WAITING_INDEX),
+              J(held.waiting_index));
 }
 
-/* Deletions of reports that count no more, as many as go with the new one at @key. Returns how many
- * keys there are that count. */
-static unsigned clear_forgotten(struct api_req *r,
-                                struct slice key,
-                                struct reg_txn_op *ops,
-                                unsigned *n_ops)
+/* Appends the command that stores @in for @name. Returns false if there are too many gateways. */
+static bool report_command(struct api_req *r,
+                           struct slice name,
+                           const struct report_in *in,
+                           struct buf *command)
 {
-    const int64_t now_ns = clock_wall_ns();
-    struct reg_iter it;
-    struct reg_kv e;
-    struct gateway_record p;
-    unsigned living = 0;
-    reg_kvs(r->reader, &it, SLICE_LIT(GATEWAY_PREFIX), slice_of(NULL, 0));
-    for (unsigned seen = 0; seen < 2 * GATEWAYS_MAX && reg_kvs_next(&it, &e); seen++) {
-        const bool is_report = gateway_record_read(&e, &p);
-        gateway_record_measure(r->reader, &p, now_ns);
-        if (!is_report || !gateway_record_forgotten(&p)) {
-            living++;
-        } else if (*n_ops < REG_TXN_OPS_MAX && !slice_eq(e.key, key)) {
-            ops[(*n_ops)++] = (struct reg_txn_op){
-                .kind = REG_TXN_KV,
-                .kv = {
-                    .verb = REG_KV_DELETE_CAS, .key = api_copy(r, e.key), .index = e.modify_index}};
-        }
-    }
-    reg_iter_end(&it);
-    return living;
-}
-
-/* ---- storing ---- */
-
-struct refusal {
-    int status; /* 0: there is none */
-    const char *text;
-};
-
-/* The command that stores @in as the report of @name; without @in, one that lets go what waits
- * there.
- */
-static struct refusal report_command(struct api_req *r,
-                                     struct slice name,
-                                     const struct report_in *in,
-                                     struct buf *cmd)
-{
-    struct buf *key = api_buf(r);
+    struct gateway_record was;
     struct buf *value = api_buf(r);
-    struct reg_txn_op *ops = api_alloc(r, REG_TXN_OPS_MAX * sizeof *ops);
-    unsigned n_ops = 1;
-    bool good = true;
-    struct reg_kv before = {.value = {NULL, 0}};
-    buf_add_str(key, GATEWAY_PREFIX);
-    buf_add_slice(key, name);
+    const struct job_write write = {&gateway_jobs, name, value, .cas_index = in->replaces};
     reg_read_begin(r->reader);
-    const struct acl *as = reg_read_as(r->reader, NULL);
-    const bool known = reg_kv_find(r->reader, buf_slice(key), &before);
-    if (in != NULL) {
-        encode_report(value, in, &before);
-    } else {
-        good = encode_release(value, &before);
-    }
-    const unsigned living = clear_forgotten(r, buf_slice(key), ops, &n_ops);
-    (void)reg_read_as(r->reader, as);
+    const struct acl *caller = reg_read_as(r->reader, NULL);
+    (void)gateway_record_find(r->reader, name, &was); /* a first report continues an empty one */
+    report_encode_value(value, in, &was);
+    const bool fits = job_report_command(r, &write, command);
+    (void)reg_read_as(r->reader, caller);
     reg_read_end(r->reader);
-    if (!good) {
-        return (struct refusal){404, "No gateway with this name has a held change"};
-    }
-    if (!known && living >= GATEWAYS_MAX) {
-        return (struct refusal){507, "The limit of 1024 reporting gateways has been reached"};
-    }
-    ops[0] = (struct reg_txn_op){
-        .kind = REG_TXN_KV,
-        .kv = {.verb = REG_KV_SET, .key = buf_slice(key), .value = buf_slice(value)}};
-    if (in != NULL && in->replaces != 0) {
-        ops[0].kv.verb = REG_KV_CAS;
-        ops[0].kv.index = in->replaces;
-    }
-    reg_command_txn(cmd, &(struct reg_txn){.ops = ops, .n = n_ops});
-    cmd->failed = cmd->failed || !buf_ok(key) || !buf_ok(value);
-    return (struct refusal){0, NULL};
+    return fits;
 }
 
 /* ---- PUT ---- */
@@ -268,17 +185,41 @@ static void on_stored(struct api_req *r, int status, const struct reg_result *re
 /* The store is fresh. */
 static void store_report(struct api_req *r)
 {
-    struct buf *cmd = api_buf(r);
-    const struct refusal no = report_command(r, r->tail, r->user, cmd);
-    if (no.status != 0) {
-        api_reply_error(r, no.status, "%s", no.text);
+    struct buf *command = api_buf(r);
+    if (report_command(r, r->tail, r->user, command)) {
+        api_propose(r, command, on_stored);
     } else {
-        api_propose(r, cmd, on_stored);
+        api_reply_error(r, 507, "The limit of %d reporting gateways has been reached",
+                        GATEWAYS_MAX);
     }
 }
 
-/* Converts the header X-Rollcall-Applied, "INDEX[,SERVICE...]", to the member Applied. Returns false
- * if it is invalid. */
+/* The store is fresh. */
+static void report_release_hold(struct api_req *r)
+{
+    struct gateway_record held;
+    struct buf *command = api_buf(r);
+    reg_read_begin(r->reader);
+    const struct acl *caller = reg_read_as(r->reader, NULL);
+    const bool has_hold =
+        gateway_record_find(r->reader, r->tail, &held) && held.raw[REPORT_WAITING].len > 0;
+    if (has_hold) {
+        struct buf *value = api_buf(r);
+        const struct job_write write = {&gateway_jobs, held.name, .value = value};
+        report_encode_release(value, held);
+        (void)job_report_command(r, &write, command); /* the name is not new */
+    }
+    (void)reg_read_as(r->reader, caller);
+    reg_read_end(r->reader);
+    if (has_hold) {
+        api_propose(r, command, on_stored);
+    } else {
+        api_reply_error(r, 404, "No gateway with this name has a held change");
+    }
+}
+
+/* Converts the header X-Rollcall-Applied, "INDEX[,SERVICE...]", to the member Applied. Returns
+ * false if it is invalid. */
 static bool report_read_applied(struct api_req *r, struct report_in *in)
 {
     struct slice rest = api_header(r, "X-Rollcall-Applied");
@@ -318,44 +259,40 @@ void routes_gateway_put(struct api_req *r)
         return;
     }
     if (api_flag(r, "release")) {
-        in = NULL;
-    } else if (!handler_decode(r, &report_object, in)) {
+        api_await_fresh(r, false, report_release_hold);
         return;
-    } else if (route_check_name(in->format, "Format", 32, &e) != 0) {
+    }
+    if (!handler_decode(r, &report_object, in)) {
+        return;
+    }
+    if (route_check_name(in->format, "Format", 32, &e) != 0) {
         api_reply_error(r, 400, "Invalid report: %s", e.text);
         return;
-    } else if (!report_read_applied(r, in)) {
+    }
+    if (!report_read_applied(r, in)) {
         api_reply_error(r, 400,
                         "Invalid report: X-Rollcall-Applied must be INDEX[,SERVICE...], in at most "
                         "%d bytes",
                         GATEWAY_APPLIED_MAX);
         return;
-    } else {
-        in->each_index = slice_is(api_header(r, "X-Rollcall-Each-Index"), "true");
-        in->lists_instances = slice_is(api_header(r, "X-Rollcall-Instances"), "true");
     }
+    in->each_index = slice_is(api_header(r, "X-Rollcall-Each-Index"), "true");
+    in->lists_instances = slice_is(api_header(r, "X-Rollcall-Instances"), "true");
     r->user = in;
     api_await_fresh(r, false, store_report);
 }
 
-/* ---- gateways that ask by themselves ---- */
+/* ---- gateways that poll ---- */
 
 enum { POLL_GAP_S = 10 };
 
 /* Reads the report of @name, inside a read transaction. Returns false if there is none. */
 static bool poll_find_report(struct api_req *r, struct slice name, struct gateway_record *out)
 {
-    struct reg_kv e;
     struct errmsg ignored;
-    struct buf *key = api_buf(r);
-    buf_add_str(key, GATEWAY_PREFIX);
-    buf_add_slice(key, name);
     const struct acl *as = reg_read_as(r->reader, NULL);
     const bool found = route_check_name(name, "", GATEWAY_NAME_MAX, &ignored) == 0 &&
-                       reg_kv_find(r->reader, buf_slice(key), &e) && gateway_record_read(&e, out);
-    if (found) {
-        gateway_record_measure(r->reader, out, clock_wall_ns());
-    }
+                       gateway_record_find(r->reader, name, out);
     (void)reg_read_as(r->reader, as);
     return found;
 }
@@ -428,8 +365,7 @@ static void poll_store(struct api_req *r, struct poll_continuation *kept)
     reg_read_begin(r->reader);
     const bool due = poll_make_report(r, &kept->poll, &in);
     reg_read_end(r->reader);
-    if (!due || report_command(r, kept->poll.name, &in, cmd).status != 0 ||
-        !api_has_capacity(r, cmd)) {
+    if (!due || !report_command(r, kept->poll.name, &in, cmd) || !api_has_capacity(r, cmd)) {
         kept->then(r);
         return;
     }
