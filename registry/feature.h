@@ -142,6 +142,7 @@ enum {
     FEATURE_KEPT_HISTORY = 16,   /* a purge removes only its rows from the undo copies */
     FEATURE_AGENT_RESYNC = 16,   /* the catalog API leaves no mark for a client agent */
     FEATURE_AGENT_SECRETS = 16,  /* the catalog has the hash of each client agent's secret */
+    FEATURE_RELEASE_KEYS = 16,   /* the release of a gateway's hold has its own key */
 
     FEATURE_VERSION = 16 /* of this program: the highest value above */
 };

@@ -10,8 +10,8 @@ static bool hold_is_proven_by(const struct route_hold *hold, const json_t *repor
            object_int(report, "Index") >= (long long)hold->index;
 }
 
-/* Another process that updates the same gateway may have applied the change already, which removes
- * the release from the report. */
+/* Another process that updates the same gateway may have applied the change already, and a report
+ * without a hold shows no release. */
 static bool hold_is_released_by(const struct route_hold *hold, const json_t *report)
 {
     return strcmp(object_str(report, "Name"), hold->gateway) == 0 &&

@@ -36,6 +36,7 @@ const struct job_kind gateway_jobs = {.prefix = GATEWAY_PREFIX,
                                       .date_member = "Seen",
                                       .index_member = REPORT_SEEN_INDEX,
                                       .retention_ms = GATEWAY_RETENTION_S * INT64_C(1000),
+                                      .companion_suffix = GATEWAY_RELEASE_SUFFIX,
                                       .is_valid = gateway_record_is_valid};
 
 static void gateway_record_decode(const struct job_report *stored, struct gateway_record *out)
@@ -50,6 +51,7 @@ static void gateway_record_decode(const struct job_report *stored, struct gatewa
         out->raw[i] = gateway_record_member(value, (enum report_member)i);
     }
     out->waiting_index = job_report_number(value, REPORT_WAITING_INDEX, index, index);
+    out->hold_index = job_report_number(value, REPORT_HOLD_INDEX, index, out->waiting_index);
     struct rj_value flag;
     out->reports_each_index = rj_member(value, REPORT_EACH_INDEX, &flag);
     out->lists_instances = rj_member(value, REPORT_INSTANCES, &flag);

@@ -28,12 +28,17 @@ extern const char *const report_members[REPORT_MEMBERS];
 /* The hidden members. The first two store the headers X-Rollcall-Each-Index and -Instances. */
 #define REPORT_EACH_INDEX "EachIndex"
 #define REPORT_INSTANCES "Instances"
-/* The log indexes of earlier reports. They default to the key's ModifyIndex. */
+/* The log indexes of earlier reports. The first two default to the key's ModifyIndex, and the third
+ * to the second. */
 #define REPORT_SEEN_INDEX "SeenIndex"       /* the gateway's last report */
 #define REPORT_WAITING_INDEX "WaitingIndex" /* the first report of the held change */
+#define REPORT_HOLD_INDEX "HoldIndex"       /* the first of an unbroken series with any hold */
 /* The indexes of the two versions that a polling Envoy has confirmed. */
 #define REPORT_ROUTES_INDEX "RoutesIndex"
 #define REPORT_CLUSTERS_INDEX "ClustersIndex"
+
+/* Ends the key of a release (gateway_release.h). No gateway's name can contain '#'. */
+#define GATEWAY_RELEASE_SUFFIX "#release"
 
 extern const struct job_kind gateway_jobs;
 
@@ -46,7 +51,7 @@ struct gateway_record {
     struct slice name;
     struct slice raw[REPORT_MEMBERS]; /* as JSON; empty if null or absent */
     int64_t seen_ns;
-    uint64_t seen_index, waiting_index;
+    uint64_t seen_index, waiting_index, hold_index;
     int64_t age_ms;
     bool reports_each_index;
     bool lists_instances; /* its index includes those of the services that have routes */

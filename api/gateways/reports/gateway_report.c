@@ -3,7 +3,7 @@
 
 #include "api/endpoints/common.h"
 #include "api/gateways/handlers.h"
-#include "api/gateways/reports/gateway_record.h"
+#include "api/gateways/reports/gateway_release.h"
 #include "base/clock.h"
 #include "base/text/json_emit.h"
 
@@ -43,6 +43,7 @@ void routes_gateways_render(struct api_req *r, struct buf *out)
     job_reports_begin(&reports, r->reader, &gateway_jobs, now_ns);
     while (gateway_record_next(&reports, &p)) {
         if (acl_may(r->acl, ACL_SERVICE, p.name, ACL_READ)) {
+            gateway_release_read(r, &p);
             json_emit(&j, "{Name:?,State:?", J(p.name),
                       J(gateway_state_names[gateway_record_state(&p, due)]));
             gateway_record_members(&j, &p);

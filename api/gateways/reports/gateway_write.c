@@ -3,11 +3,12 @@
 
 #include "api/endpoints/common.h"
 #include "api/gateways/handlers.h"
-#include "api/gateways/reports/gateway_record.h"
+#include "api/gateways/reports/gateway_release.h"
 #include "base/clock.h"
 #include "base/date.h"
 #include "base/text/json_emit.h"
 #include "base/vector.h"
+#include "registry/feature.h"
 #include "registry/routes/route_check.h"
 
 /* ---- encoding ---- */
@@ -99,24 +100,30 @@ static bool report_waits_for_applied_change(const struct report_in *in,
            gateway_record_index(was) >= in->waiting->index;
 }
 
-/* Writes the members that continue the hold of the previous report @was. */
+/* Writes the members that continue the hold of the previous report @was. Without @has_release_keys,
+ * the report must also replace a release that the report of another copy has removed. */
 static void report_put_hold(struct json *j,
                             const struct report_in *in,
-                            const struct gateway_record *was)
+                            const struct gateway_record *was,
+                            bool has_release_keys)
 {
     if (report_has_index(was->raw[REPORT_WAITING], in->waiting->index)) {
         json_emit(j, "?:?", J(REPORT_WAITING_INDEX), J(was->waiting_index));
     }
-    if (was->raw[REPORT_RELEASED].len > 0) { /* the updater has yet to read it */
+    if (has_release_keys && was->raw[REPORT_WAITING].len > 0) {
+        json_emit(j, "?:?", J(REPORT_HOLD_INDEX), J(was->hold_index));
+    }
+    if (was->raw[REPORT_RELEASED].len > 0) { /* from before FEATURE_RELEASE_KEYS */
         json_emit(j, "?:?", J(report_members[REPORT_RELEASED]), J_RAW(was->raw[REPORT_RELEASED]));
-    } else if (report_waits_for_applied_change(in, was)) {
+    } else if (!has_release_keys && report_waits_for_applied_change(in, was)) {
         json_emit(j, "?:?", J(report_members[REPORT_RELEASED]), J(in->waiting->index));
     }
 }
 
 static void report_encode_value(struct buf *out,
                                 const struct report_in *in,
-                                const struct gateway_record *was)
+                                const struct gateway_record *was,
+                                bool has_release_keys)
 {
     const int64_t now_ns = clock_wall_ns();
     const struct slice since =
@@ -135,21 +142,9 @@ static void report_encode_value(struct buf *out,
         json_emit(&j, "?:?", J(report_members[REPORT_APPLIED]), J_RAW(in->applied));
     }
     if (in->waiting != NULL) {
-        report_put_hold(&j, in, was);
+        report_put_hold(&j, in, was, has_release_keys);
     }
     json_obj_end(&j);
-}
-
-/* Encodes the report @held with a release of its hold. */
-static void report_encode_release(struct buf *out, struct gateway_record held)
-{
-    struct json j = json_to(out);
-    held.raw[REPORT_RELEASED] = gateway_record_member(held.raw[REPORT_WAITING], REPORT_INDEX);
-    json_obj(&j);
-    gateway_record_members(&j, &held);
-    gateway_record_flags(&j, held.reports_each_index, held.lists_instances);
-    json_emit(&j, "?:?,?:?}", J(REPORT_SEEN_INDEX), J(held.seen_index), J(REPORT_WAITING_INDEX),
-              J(held.waiting_index));
 }
 
 /* Appends the command that stores @in for @name. Returns false if there are too many gateways. */
@@ -164,7 +159,8 @@ static bool report_command(struct api_req *r,
     reg_read_begin(r->reader);
     const struct acl *caller = reg_read_as(r->reader, NULL);
     (void)gateway_record_find(r->reader, name, &was); /* a first report continues an empty one */
-    report_encode_value(value, in, &was);
+    report_encode_value(value, in, &was,
+                        reg_reader_feature_version(r->reader) >= FEATURE_RELEASE_KEYS);
     const bool fits = job_report_command(r, &write, command);
     (void)reg_read_as(r->reader, caller);
     reg_read_end(r->reader);
@@ -204,10 +200,7 @@ static void report_release_hold(struct api_req *r)
     const bool has_hold =
         gateway_record_find(r->reader, r->tail, &held) && held.raw[REPORT_WAITING].len > 0;
     if (has_hold) {
-        struct buf *value = api_buf(r);
-        const struct job_write write = {&gateway_jobs, held.name, .value = value};
-        report_encode_release(value, held);
-        (void)job_report_command(r, &write, command); /* the name is not new */
+        gateway_release_command(r, held, command);
     }
     (void)reg_read_as(r->reader, caller);
     reg_read_end(r->reader);

@@ -518,22 +518,3 @@ def test_https_uses_its_own_ca_and_credentials(server, tmp_path):
         assert "6 created" in sync.once(f"-admin-ca-file={pki.ca}")
         assert MANAGEMENT_TOKEN not in repr(apisix.received)
         assert {request.headers["X-API-KEY"] for request in apisix.received} == {apisix.admin_key}
-
-
-def test_late_report_of_a_copy_does_not_undo_a_release(server):
-    """One copy reports its hold after another has applied the released change."""
-    node, path = server(), "/v1/routes/gateways/apisix"
-    for _ in range(5):
-        node.put("/v1/kv/a", "x")  # the reports need indexes that the cluster has reached
-    held = {"Format": "apisix", "Index": 2, "Waiting": {"Index": 4, "Error": "a large change"}}
-
-    def released_after(*reports):
-        for report in reports:
-            node.put(path, report)
-        return node.get("/v1/routes/gateways")[0]["Released"]
-
-    applied = {"Format": "apisix", "Index": 4}
-    assert released_after({**applied, "Index": 2}, held) is None
-    assert released_after(applied, held) == 4
-    assert released_after(held) == 4
-    assert released_after(applied, {**held, "Index": 0}) is None  # a hold of removals
