@@ -3,7 +3,6 @@
 import contextlib
 import itertools
 import random
-import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
