@@ -48,7 +48,7 @@ int file_write_all(const struct file_ops *ops,
                    int *sys);
 
 /* Read up to @n bytes at @at; *@got is smaller only at the end of the file. 0 or E_IO. */
-int file_read(const struct file_ops *ops, int fd, void *p, size_t n, uint64_t at, size_t *got);
+int file_pread(const struct file_ops *ops, int fd, void *p, size_t n, uint64_t at, size_t *got);
 
 /* Replace the file @dir/@name by the @n bytes at @p so that after a crash either the old or the
  * new content is there: a temporary file, fdatasync, rename, sync of the directory. */

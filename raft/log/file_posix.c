@@ -119,7 +119,7 @@ int file_write_all(const struct file_ops *ops,
     return 0;
 }
 
-int file_read(const struct file_ops *ops, int fd, void *p, size_t n, uint64_t at, size_t *got)
+int file_pread(const struct file_ops *ops, int fd, void *p, size_t n, uint64_t at, size_t *got)
 {
     *got = 0;
     while (*got < n) {
@@ -183,7 +183,7 @@ int file_slurp(const struct file_ops *ops,
         rc = size < 0 ? E_IO : E_TOOBIG;
     } else if ((*p = malloc((size_t)size + 1)) == NULL) {
         rc = E_NOMEM;
-    } else if ((rc = file_read(ops, fd, *p, (size_t)size, 0, n)) != 0) {
+    } else if ((rc = file_pread(ops, fd, *p, (size_t)size, 0, n)) != 0) {
         free(*p);
         *p = NULL;
     }

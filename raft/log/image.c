@@ -36,7 +36,7 @@ int image_read(struct image *im,
         }
         size_t want = im->len - at < READ_CHUNK ? (size_t)(im->len - at) : READ_CHUNK;
         size_t got = 0;
-        int rc = file_read(ops, fd, im->p + at, want, at, &got);
+        int rc = file_pread(ops, fd, im->p + at, want, at, &got);
         if (rc != 0 || got == 0) {
             image_free(im);
             return err_set(e, rc == 0 ? E_IO : rc, "cannot read %s at offset %" PRIu64, path, at);

@@ -158,7 +158,7 @@ static bool logstore_is_leftover(struct logstore *store, uint64_t first_index)
         return false;
     }
     size_t got = 0;
-    int rc = file_read(store->ops, fd, bytes, sizeof bytes, 0, &got);
+    int rc = file_pread(store->ops, fd, bytes, sizeof bytes, 0, &got);
     (void)store->ops->close(fd); /* read only */
     return rc == 0 && segment_header_decode(slice_of(bytes, got), &header) == 0 &&
            header.incarnation < store->incarnation;

@@ -76,7 +76,7 @@ static int read_slots(struct votefile *v, struct errmsg *e)
         char bytes[TERM_SLOT] = {0};
         static const char nothing[TERM_SLOT];
         size_t got = 0;
-        int rc = file_read(v->ops, v->fd, bytes, sizeof bytes, (uint64_t)i * SLOT_STEP, &got);
+        int rc = file_pread(v->ops, v->fd, bytes, sizeof bytes, (uint64_t)i * SLOT_STEP, &got);
         if (rc != 0) {
             return err_set(e, rc, "cannot read %s: %s", v->path, err_text(rc));
         }
