@@ -42,7 +42,7 @@ LIBS := -luv -lhttp_parser -ljansson -lraft -llmdb -lssl -lcrypto -lnghttp2 -lz 
 # The client library: its own folder, and what it uses of base/.
 CLIENT_OWN  := $(wildcard client/*.c client/registration/*.c)
 CLIENT_SRCS := $(sort $(CLIENT_OWN)) \
-               $(addprefix base/,buf.c clock.c encoding.c err.c hash.c rand.c text.c thread.c utf8.c \
+               $(addprefix base/,buf.c clock.c encoding.c err.c file_read_posix.c hash.c rand.c thread.c utf8.c \
                                  net/credentials.c net/http_address.c net/http_environment.c \
                                  net/http_response.c net/ip.c net/keepalive_posix.c \
                                  net/tcp_activity_posix.c net/tcp_progress_posix.c \

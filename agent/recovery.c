@@ -112,7 +112,7 @@ int recovery_parse_json(struct recovery_set *out,
     *out = (struct recovery_set){.n = 0};
     struct buf decoded = BUF_INIT;
     buf_add(&decoded, text, len);
-    int rc = text_file_decode(&decoded, e);
+    int rc = text_file_decode(&decoded, 0, e);
     json_t *root = rc == 0 ? json_loadb(decoded.len == 0 ? "" : decoded.p, decoded.len,
                                         JSON_REJECT_DUPLICATES, &why)
                            : NULL;

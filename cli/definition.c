@@ -10,7 +10,6 @@
 #include "api/json/registration.h"
 #include "base/duration.h"
 #include "base/net/ip.h"
-#include "base/text.h"
 #include "base/text/json_member.h"
 #include "base/text/syntax_error.h"
 #include "cli/input.h"
@@ -60,14 +59,12 @@ static int definition_read_file(struct cli_call *call,
 {
     static struct config c; /* too large for the stack */
     struct buf *text = cli_buf(call);
-    int rc = input_file(path, text, e);
+    int rc = input_text_file(path, FILE_KEEP_INVALID_UTF8, text, e);
     if (rc != 0) {
         return rc;
     }
-    text_to_utf8(text);
     config_init(&c, true);
-    rc = buf_ok(text) ? config_load_hcl(&c, buf_slice(text), path, e)
-                      : err_set(e, E_NOMEM, "%s: %s", path, err_text(E_NOMEM));
+    rc = config_load_hcl(&c, buf_slice(text), path, e);
     if (rc == E_INVAL && definition_is_api_body(buf_slice(text))) {
         const struct errmsg cause = *e;
         rc = err_set(e, rc,

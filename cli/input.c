@@ -1,56 +1,48 @@
 #include "cli/input.h"
 
 #include <ctype.h>
-#include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/encoding.h"
 #include "base/net/http_client.h"
 #include "base/text/syntax_error.h"
+#include "base/text/text_file.h"
 
-static int input_stream(FILE *f, struct buf *out, struct errmsg *e)
+/* Reads the file @path, or standard input if it is NULL. */
+static int input_read(const char *path, struct buf *out, struct errmsg *e)
 {
-    enum { PIECE = 65536 };
-    out->max = HTTP_ANSWER_MAX;
-    for (;;) {
-        char *at = buf_reserve(out, PIECE);
-        if (at == NULL) {
-            return err_set(e, E_TOOBIG, "larger than %d bytes", (int)HTTP_ANSWER_MAX);
-        }
-        size_t n = fread(at, 1, PIECE, f);
-        out->len += n;
-        if (n == 0) {
-            return ferror(f) ? err_set(e, E_IO, "%s", strerror(errno)) : 0;
-        }
+    const int rc = path != NULL ? file_read(path, HTTP_ANSWER_MAX, 0, out, e)
+                                : file_read_fd(STDIN_FILENO, HTTP_ANSWER_MAX, out, e);
+    if (rc != 0 && path != NULL) {
+        err_prefix(e, "Failed to read file: open %s", path);
+    } else if (rc != 0) {
+        err_prefix(e, "Failed to read stdin");
     }
+    return rc;
 }
 
-static int input_path(const char *path, struct buf *out, struct errmsg *e)
+static int input_read_text(const char *path, unsigned options, struct buf *out, struct errmsg *e)
 {
-    FILE *f = fopen(path, "rbe");
-    int rc = f == NULL ? err_set(e, err_from_errno(errno), "%s", strerror(errno))
-                       : input_stream(f, out, e);
-    if (f != NULL) {
-        (void)fclose(f); /* only read from */
-    }
-    if (rc != 0) {
-        err_prefix(e, "Failed to read file: open %s", path);
+    int rc = input_read(path, out, e);
+    if (rc == 0) {
+        rc = text_file_decode(out, options, e);
+        if (rc != 0) {
+            err_prefix(e, "Failed to read %s", path != NULL ? path : "stdin");
+        }
     }
     return rc;
 }
 
 int input_file(const char *path, struct buf *out, struct errmsg *e)
 {
-    if (strcmp(path, "-") != 0) {
-        return input_path(path, out, e);
-    }
-    int rc = input_stream(stdin, out, e);
-    if (rc != 0) {
-        err_prefix(e, "Failed to read stdin");
-    }
-    return rc;
+    return input_read(strcmp(path, "-") != 0 ? path : NULL, out, e);
+}
+
+int input_text_file(const char *path, unsigned options, struct buf *out, struct errmsg *e)
+{
+    return input_read_text(strcmp(path, "-") != 0 ? path : NULL, options, out, e);
 }
 
 int input_argument(const char *arg, struct buf *out, struct errmsg *e)
@@ -59,7 +51,16 @@ int input_argument(const char *arg, struct buf *out, struct errmsg *e)
         buf_add_str(out, arg);
         return buf_ok(out) ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
-    return arg[0] == '@' ? input_path(arg + 1, out, e) : input_file(arg, out, e);
+    return input_read(arg[0] == '@' ? arg + 1 : NULL, out, e);
+}
+
+int input_text_argument(const char *arg, struct buf *out, struct errmsg *e)
+{
+    if (strcmp(arg, "-") != 0 && arg[0] != '@') {
+        buf_add_str(out, arg);
+        return text_file_decode(out, 0, e); /* it can be "$(cat FILE)" */
+    }
+    return input_read_text(arg[0] == '@' ? arg + 1 : NULL, 0, out, e);
 }
 
 int input_base64(struct buf *b)

@@ -16,7 +16,7 @@
 #include "agent/config/config_load.h"
 #include "agent/config/packaged_defaults.h"
 #include "base/buf.h"
-#include "base/text.h"
+#include "base/text/text_file.h"
 
 enum { DIRECTORY_FILES_MAX = 65536 };
 
@@ -25,34 +25,6 @@ static bool has_suffix(const char *path, const char *suffix)
     size_t n = strlen(path);
     size_t m = strlen(suffix);
     return n >= m && strcasecmp(path + n - m, suffix) == 0;
-}
-
-/* The whole file in @out. */
-static int config_read_file(const char *path, struct buf *out, struct errmsg *e)
-{
-    FILE *f = fopen(path, "rbe");
-    if (f == NULL) {
-        return err_set(e, err_from_errno(errno), "cannot read %s: %s", path, strerror(errno));
-    }
-    int rc = 0;
-    out->max = CONFIG_FILE_MAX;
-    for (;;) {
-        char *at = buf_reserve(out, 65536);
-        if (at == NULL) {
-            rc = err_set(e, E_TOOBIG, "%s: larger than %d bytes", path, (int)CONFIG_FILE_MAX);
-            break;
-        }
-        size_t n = fread(at, 1, 65536, f);
-        out->len += n;
-        if (n == 0) {
-            break;
-        }
-    }
-    if (rc == 0 && ferror(f)) {
-        rc = err_set(e, E_IO, "cannot read %s: %s", path, strerror(errno));
-    }
-    (void)fclose(f); /* only read from */
-    return rc;
 }
 
 /* Kubernetes mounts its files read-only, and Docker on Windows shares folders by 9P: there the
@@ -109,16 +81,19 @@ int config_load_file(struct config *c, const char *path, const char *format, str
     int rc = there ? check_file(path, &st, e) : 0;
     bool shown = there && (st.st_mode & S_IROTH) != 0 && !is_without_modes(path);
     c->readable_file = shown ? path : NULL;
-    rc = rc == 0 ? config_read_file(path, &text, e) : rc;
-    text_to_utf8(&text); /* editors of Windows save UTF-16, or a mark before UTF-8 */
-    rc = rc == 0 && !buf_ok(&text) ? err_set(e, E_NOMEM, "%s: %s", path, err_text(E_NOMEM)) : rc;
+    if (rc == 0) {
+        /* As in Consul, invalid UTF-8 is accepted in JSON and in the comments of HCL. */
+        rc = text_file_read(path, CONFIG_FILE_MAX, FILE_KEEP_INVALID_UTF8, &text, e);
+        if (rc != 0) {
+            err_prefix(e, "cannot read %s", path);
+        }
+    }
     if (rc == 0) {
         rc = hcl ? config_load_hcl(c, buf_slice(&text), path, e)
                  : config_load_text(c, text.p, text.len, path, e);
-        explicit_bzero(text.p, text.len); /* it may hold keys and tokens */
     }
     c->readable_file = NULL;
-    buf_fini(&text);
+    text_file_wipe(&text); /* it may hold keys and tokens */
     return rc;
 }
 

@@ -7,7 +7,6 @@
 #include "agent/config/packaged_defaults.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -15,8 +14,9 @@
 #include <unistd.h>
 
 #include "agent/config/config_load.h"
+#include "base/text/text_file.h"
 
-enum { VALUE_SIZE = 1024 };
+enum { VALUE_MAX = 1022 };
 
 /* These must match deploy/debian/rollcall.json. */
 static const char packaged_name[] = "rollcall.json";
@@ -33,19 +33,19 @@ static int packaged_set_from_file(struct config *c,
                                   const char *path,
                                   struct errmsg *e)
 {
-    char line[VALUE_SIZE] = "";
-    FILE *file = fopen(path, "re");
-    if (file == NULL) {
-        return err_set(e, E_INVAL, "-default: cannot read %s: %s", path, strerror(errno));
+    struct buf text = BUF_INIT;
+    int rc = text_file_read(path, CONFIG_FILE_MAX, 0, &text, e);
+    buf_add_char(&text, '\0');
+    const size_t len = rc == 0 && buf_ok(&text) ? strcspn(text.p, "\r\n") : 0;
+    if (rc != 0) {
+        err_prefix(e, "-default: cannot read %s", path);
+    } else if (len == 0 || len > VALUE_MAX) {
+        rc = err_set(e, E_INVAL, "-default: %s must have a line of 1 to %d bytes", path, VALUE_MAX);
+    } else {
+        text.p[len] = '\0';
+        rc = config_set_text(c, key, text.p, "-default", e);
     }
-    const size_t len = fgets(line, sizeof line, file) != NULL ? strcspn(line, "\r\n") : 0;
-    (void)fclose(file); /* nothing was written */
-    line[len] = '\0';
-    const int rc = len > 0 && len < sizeof line - 1
-                       ? config_set_text(c, key, line, "-default", e)
-                       : err_set(e, E_INVAL, "-default: %s must have a line of 1 to %d bytes", path,
-                                 VALUE_SIZE - 2);
-    explicit_bzero(line, sizeof line);
+    text_file_wipe(&text);
     return rc;
 }
 
@@ -156,15 +156,16 @@ int packaged_defaults_check_access(const struct config *c, struct errmsg *e)
 bool packaged_file_is_unedited(const char *directory)
 {
     char path[PATH_MAX];
-    char text[sizeof packaged_text];
+    struct buf text = BUF_INIT;
+    struct stat status;
     const int len = snprintf(path, sizeof path, "%s/%s", directory, packaged_name);
-    const int fd = (size_t)len < sizeof path ? open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC) : -1;
-    if (fd < 0) {
-        return false; /* loading the file reports the error */
-    }
-    const ssize_t size = pread(fd, text, sizeof text, 0);
-    (void)close(fd); /* nothing was written */
-    return size == (ssize_t)sizeof text - 1 && memcmp(text, packaged_text, (size_t)size) == 0;
+    /* Loading the file reports an error. A pipe can be read only once. */
+    const bool is_unedited =
+        (size_t)len < sizeof path && stat(path, &status) == 0 && S_ISREG(status.st_mode) &&
+        file_read(path, sizeof packaged_text, FILE_NO_WAIT, &text, NULL) == 0 &&
+        slice_is(buf_slice(&text), packaged_text);
+    text_file_wipe(&text);
+    return is_unedited;
 }
 
 void packaged_defaults_sort_first(const char *directory, struct dirent **names, int count)

@@ -12,7 +12,6 @@
 #include <unistd.h>
 
 #include "base/hash.h"
-#include "base/text.h"
 #include "base/text/text_file.h"
 
 static int files_fail(struct errmsg *e, const char *dir, const char *name)
@@ -208,32 +207,8 @@ int consul_files_verify(const char *dir, struct errmsg *e)
 
 /* ---- files ---- */
 
-/* Returns false, and sets errno, if the file cannot be read. Stops after the size limit. */
-static bool files_read(int fd, struct buf *out)
-{
-    char chunk[4096];
-    ssize_t n = 1;
-    while (n > 0 && out->len <= CONSUL_FILE_SIZE_MAX && buf_ok(out)) {
-        n = TEMP_FAILURE_RETRY(read(fd, chunk, sizeof chunk));
-        buf_add(out, chunk, n > 0 ? (size_t)n : 0);
-    }
-    explicit_bzero(chunk, sizeof chunk);
-    return n >= 0;
-}
-
-static int files_decode(struct buf *text, struct errmsg *e)
-{
-    if (text->len > CONSUL_FILE_SIZE_MAX) {
-        return err_set(e, E_CORRUPT, "the file is larger than 1 MiB");
-    }
-    text_to_utf8(text);
-    if (!buf_ok(text)) {
-        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-    }
-    return text->len > 0 ? 0 : err_set(e, E_CORRUPT, "the file is empty");
-}
-
-int consul_files_load(const char *dir, const char *name, struct buf *out, struct errmsg *e)
+/* Like consul_files_load(), but returns the bytes of the file. */
+static int files_read(const char *dir, const char *name, struct buf *out, struct errmsg *e)
 {
     struct stat st;
     int rc = 0;
@@ -245,9 +220,23 @@ int consul_files_load(const char *dir, const char *name, struct buf *out, struct
     if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode)) {
         rc = err_set(e, E_CORRUPT, "it is not a regular file");
     } else {
-        rc = files_read(fd, out) ? files_decode(out, e) : files_fail(e, dir, name);
+        rc = file_read_fd(fd, CONSUL_FILE_SIZE_MAX, out, NULL);
+        rc = rc == E_TOOBIG  ? err_set(e, E_CORRUPT, "the file is larger than 1 MiB")
+             : rc != 0       ? files_fail(e, dir, name)
+             : out->len == 0 ? err_set(e, E_CORRUPT, "the file is empty")
+                             : 0;
     }
     (void)close(fd); /* nothing was written */
+    return rc;
+}
+
+int consul_files_load(const char *dir, const char *name, struct buf *out, struct errmsg *e)
+{
+    int rc = files_read(dir, name, out, e);
+    if (rc == 0) {
+        rc = text_file_decode(out, FILE_KEEP_INVALID_UTF8, e);
+        rc = rc == E_INVAL ? E_CORRUPT : rc;
+    }
     return rc;
 }
 
@@ -275,7 +264,7 @@ static void files_add_to_fingerprint(struct consul_fingerprint *fingerprint,
 {
     struct buf content = BUF_INIT;
     struct errmsg ignored;
-    if (consul_files_load(dir, name, &content, &ignored) == 0) {
+    if (files_read(dir, name, &content, &ignored) == 0) {
         const int64_t modified_ns = consul_files_modified_ns(dir, name);
         fingerprint->hash = hash64(hash64(fingerprint->hash, slice_str(name)), buf_slice(&content));
         fingerprint->modified_ns = MAX(fingerprint->modified_ns, modified_ns);

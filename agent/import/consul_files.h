@@ -34,7 +34,7 @@ void consul_listing_fini(struct consul_listing *listing);
 bool consul_files_is_temporary(const char *name);
 
 /* Loads the file @name of @dir into the empty @out, as UTF-8. E_NOTFOUND: it does not exist.
- * E_CORRUPT: it is empty, too large or not a regular file. */
+ * E_CORRUPT: it is empty, too large, not text or not a regular file. */
 int consul_files_load(const char *dir, const char *name, struct buf *out, struct errmsg *e);
 
 /* Returns the Unix time at which the file was last written, or 0. */

@@ -4,15 +4,15 @@
 #include "agent/reconciler/registrations_file.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/durable.h"
+#include "base/file_read.h"
 #include "base/hash.h"
 #include "base/log/log.h"
 
-enum { VERSION = 1, FILE_MAX = 128 << 20, READ_SIZE = 65536 };
+enum { VERSION = 1, FILE_MAX = 128 << 20 };
 
 static void warn(const char *action, const char *path, const char *error)
 {
@@ -41,43 +41,27 @@ void registrations_file_write(const char *path,
     buf_fini(&content);
 }
 
-/* Reads the whole file into @content. Returns 0 or an errno value. */
-static int read_file(const char *path, struct buf *content)
-{
-    const int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) {
-        return errno;
-    }
-    char block[READ_SIZE];
-    ssize_t n;
-    while ((n = TEMP_FAILURE_RETRY(read(fd, block, sizeof block))) > 0 && buf_ok(content)) {
-        buf_add(content, block, (size_t)n);
-    }
-    const int sys = n < 0 ? errno : 0;
-    (void)close(fd); /* It was only read. */
-    return buf_ok(content) ? sys : ENOMEM;
-}
-
 bool registrations_file_read(const char *path,
                              const char *node_id,
                              uint64_t *created,
                              struct buf *commands)
 {
-    struct buf content = {.max = FILE_MAX};
-    const int sys = read_file(path, &content);
+    struct buf content = BUF_INIT;
+    struct errmsg e;
+    const int rc = file_read(path, FILE_MAX, 0, &content, &e);
     struct rd in = rd_of(buf_slice(&content));
     const uint32_t version = rd_u32(&in);
     const struct slice id = rd_bytes(&in);
     *created = rd_u64(&in);
     const struct slice saved = rd_bytes(&in);
     const uint32_t crc = rd_u32(&in);
-    const bool intact = sys == 0 && rd_done(&in) && version == VERSION &&
+    const bool intact = rc == 0 && rd_done(&in) && version == VERSION &&
                         crc == crc32c(0, content.p, content.len - sizeof crc);
     const bool usable = intact && slice_is(id, node_id);
     if (usable) {
         buf_add_slice(commands, saved);
-    } else if (!intact && sys != ENOENT) {
-        warn("read", path, sys != 0 ? strerror(sys) : "the file is damaged");
+    } else if (!intact && rc != E_NOTFOUND) {
+        warn("read", path, rc != 0 ? e.text : "the file is damaged");
     }
     buf_fini(&content);
     return usable && buf_ok(commands);

@@ -2,11 +2,9 @@
  * all: so it is refused when it is written. */
 #include "api/acl/acl_method.h"
 
-#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <unistd.h>
 
 #include "api/acl/acl_claims.h"
 #include "api/acl/jwks.h"
@@ -15,6 +13,7 @@
 #include "api/json/weak_decode.h"
 #include "base/duration.h"
 #include "base/text/json_member.h"
+#include "base/text/text_file.h"
 #include "registry/acl/acl_builtin.h"
 
 #define SECOND_NS INT64_C(1000000000)
@@ -235,20 +234,17 @@ static bool is_file(const char *url)
 
 static int add_file(struct jwt_keys *keys, const char *url, struct errmsg *e)
 {
-    /* Not to wait for a pipe. */
-    int fd = open(url + 7, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    char *text = malloc(KEY_FILE_MAX);
-    ssize_t n = fd < 0 || text == NULL ? -1 : read(fd, text, KEY_FILE_MAX);
-    if (fd >= 0) {
-        (void)close(fd); /* nothing was written */
-    }
-    if (n < 0) {
-        free(text);
-        return err_set(e, E_NOTFOUND, "JWKSURL: the file cannot be read");
-    }
+    struct buf text = BUF_INIT;
     struct errmsg why;
-    int rc = jwt_keys_add_set(keys, slice_of(text, (size_t)n), &why);
-    free(text);
+    int rc = text_file_read(url + 7, KEY_FILE_MAX, FILE_NO_WAIT, &text, &why);
+    if (rc == 0) {
+        rc = jwt_keys_add_set(keys, buf_slice(&text), &why);
+    } else if (rc != E_INVAL && rc != E_TOOBIG) {
+        rc = err_set(&why, E_NOTFOUND, "the file cannot be read");
+    } else {
+        rc = E_INVAL;
+    }
+    buf_fini(&text);
     return rc == 0 ? 0 : err_set(e, rc, "JWKSURL: %.300s", why.text);
 }
 

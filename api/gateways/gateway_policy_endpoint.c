@@ -5,7 +5,6 @@
 #include "api/endpoints/key_listing.h"
 #include "api/gateways/gateway_policy.h"
 #include "api/gateways/handlers.h"
-#include "base/text.h"
 
 void routes_policy_find(struct api_req *r, struct api_resource *res)
 {
@@ -37,11 +36,6 @@ void routes_policy_put(struct api_req *r)
     if (!api_allowed(r, ACL_KEY, r->tail, ACL_WRITE)) {
         return;
     }
-    struct buf *text = api_buf(r);
-    buf_add_slice(text, r->body);
-    text_to_utf8(text);
-    r->body = buf_slice(text);
-
     struct gateway_policy policy;
     struct errmsg e;
     const int rc = gateway_policy_parse(&policy, r->body, &e);

@@ -4,7 +4,6 @@
 #include "api/endpoints/handlers.h"
 #include "api/gateways/handlers.h"
 #include "api/gateways/route_backend.h"
-#include "base/text.h"
 #include "base/text/json_emit.h"
 #include "registry/routes/route_json.h"
 #include "registry/routes/route_preview.h"
@@ -119,16 +118,13 @@ static bool preview_read_path(struct api_req *r, struct preview_write *write)
 /* Sets the stored value from the body. Returns false after it has sent an error. */
 static bool preview_read_body(struct api_req *r, struct preview_write *write)
 {
-    struct buf *text = api_buf(r);
     struct buf *tag = api_buf(r);
     struct buf *value = api_buf(r);
     struct rj_value root;
     struct rj_value member;
     struct slice name;
     struct errmsg e;
-    buf_add_slice(text, r->body);
-    text_to_utf8(text);
-    if (rj_parse(buf_slice(text), &root) && root.type == RJ_OBJECT) {
+    if (rj_parse(r->body, &root) && root.type == RJ_OBJECT) {
         for (struct rj_iter members = rj_iter(&root); rj_next(&members, &name, &member);) {
             if (slice_ieq(name, SLICE_LIT("Tag")) && member.type == RJ_STRING && tag->len == 0) {
                 rj_text(&member, tag);

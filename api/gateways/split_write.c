@@ -10,7 +10,6 @@
 #include "api/endpoints/split_guard.h"
 #include "api/gateways/handlers.h"
 #include "api/gateways/split_state.h"
-#include "base/text.h"
 
 enum { SPLIT_ATTEMPTS_MAX = 100 }; /* an attempt fails only if another write succeeds */
 
@@ -178,19 +177,15 @@ static bool split_parse_request(struct api_req *r, struct split_write *write)
 {
     struct errmsg e;
     struct slice cas;
-    struct buf *text = api_buf(r);
-    buf_add_slice(text, r->body);
-    text_to_utf8(text);
     write->is_forced = api_flag(r, "force");
     write->has_cas = api_param(r, "cas", &cas);
-    write->option = route_split_option(buf_slice(text));
-    write->keeps_shares =
-        write->option != SPLIT_OPTION_ABSENT && !route_split_is_value(buf_slice(text));
+    write->option = route_split_option(r->body);
+    write->keeps_shares = write->option != SPLIT_OPTION_ABSENT && !route_split_is_value(r->body);
     if (write->has_cas && !slice_to_u64(cas, UINT64_MAX, &write->cas)) {
         api_reply_error(r, 400, "Invalid value for ?cas: must be a ModifyIndex, or 0");
     } else if (write->option == SPLIT_OPTION_INVALID) {
         api_reply_error(r, 400, SPLIT_LOOKUPS_INVALID);
-    } else if (!write->keeps_shares && route_split_parse(buf_slice(text), &write->split, &e) != 0) {
+    } else if (!write->keeps_shares && route_split_parse(r->body, &write->split, &e) != 0) {
         api_reply_error(r, 400, "Invalid split: %s", e.text);
     } else {
         return api_check_read_options(r);

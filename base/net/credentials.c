@@ -4,13 +4,11 @@
 
 #include <ctype.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "base/text/text_file.h"
 
@@ -38,36 +36,6 @@ static void token_free(char *token)
         explicit_bzero(token, strlen(token));
     }
     free(token);
-}
-
-/* Reads @path into @text as a C string. A refresh passes O_NONBLOCK in @flags, so that it cannot
- * wait for the writer of a pipe. */
-static int token_file_read(const char *path, int flags, struct buf *text, struct errmsg *e)
-{
-    const int fd = open(path, O_RDONLY | O_CLOEXEC | flags);
-    if (fd < 0) {
-        return err_set(e, err_from_errno(errno), "%s", strerror(errno));
-    }
-    char piece[4096];
-    int rc = 0;
-    for (ssize_t size = 1; rc == 0 && size != 0 && buf_ok(text) && text->len <= TOKEN_FILE_MAX;) {
-        /* NOLINTNEXTLINE(clang-analyzer-unix.BlockInCriticalSection): see `lock` */
-        size = read(fd, piece, sizeof piece);
-        if (size > 0) {
-            buf_add(text, piece, (size_t)size);
-        } else if (size < 0 && errno != EINTR) {
-            rc = err_set(e, err_from_errno(errno), "%s", strerror(errno));
-        }
-    }
-    (void)close(fd); /* it was only read */
-    explicit_bzero(piece, sizeof piece);
-    const bool too_large = text->len > TOKEN_FILE_MAX;
-    rc = rc == 0 ? text_file_decode(text, e) : rc;
-    if (rc == 0 && too_large) {
-        rc = err_set(e, E_TOOBIG, "the file is larger than %d bytes", TOKEN_FILE_MAX);
-    }
-    buf_add_char(text, '\0');
-    return rc == 0 && !buf_ok(text) ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM)) : rc;
 }
 
 /* Finds the token in @text. The result can be empty. */
@@ -130,18 +98,21 @@ static int credentials_set_token(struct credentials *credentials,
     return 0;
 }
 
-/* Replaces the token with the content of @path. After an error the token is unchanged. */
+/* Replaces the token with the content of @path. After an error the token is unchanged. A refresh
+ * passes FILE_NO_WAIT in @options, so that it cannot wait for the writer of a pipe. */
 static int credentials_load_token(struct credentials *credentials,
                                   const char *path,
-                                  int flags,
+                                  unsigned options,
                                   struct errmsg *e)
 {
     const bool is_first_acl_token =
         credentials->format == CREDENTIALS_ACL_TOKEN && credentials->token == NULL;
     struct buf text = BUF_INIT;
     struct slice token = slice_of(NULL, 0);
-    int rc = token_file_read(path, flags, &text, e);
-    const char *content = text.p != NULL ? text.p : "";
+    int rc = text_file_read(path, TOKEN_FILE_MAX, options, &text, e);
+    buf_add_char(&text, '\0');
+    rc = rc == 0 && !buf_ok(&text) ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM)) : rc;
+    const char *content = rc == 0 ? text.p : "";
     rc = rc == 0 ? token_parse(content, credentials->format, &token, e) : rc;
     /* Scripts name /dev/null to make anonymous requests. It cannot be empty by mistake. */
     const bool may_be_empty = is_first_acl_token && strcmp(path, "/dev/null") == 0;
@@ -241,7 +212,8 @@ int credentials_refresh_token(struct credentials *credentials, struct errmsg *e)
     }
     struct errmsg error = {""};
     pthread_mutex_lock(&credentials->lock);
-    const int rc = credentials_load_token(credentials, credentials->token_file, O_NONBLOCK, &error);
+    const int rc =
+        credentials_load_token(credentials, credentials->token_file, FILE_NO_WAIT, &error);
     const bool is_new = strcmp(error.text, credentials->token_error.text) != 0;
     const bool has_token = credentials->token != NULL;
     credentials->token_error = error;

@@ -545,7 +545,7 @@ static int take_members(struct hcl *h, json_t *object)
 
 static int take_all(struct hcl *h, json_t *root)
 {
-    if (hcl_at_text(h, "\xef\xbb\xbf")) {
+    if (hcl_at_text(h, "\xef\xbb\xbf")) { /* stored ACL rules can start with a byte order mark */
         h->p += 3;
     }
     for (; h->p < h->end && isspace((unsigned char)*h->p); h->p++) {

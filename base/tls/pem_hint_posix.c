@@ -1,12 +1,10 @@
 /* Looks at the first bytes for the encoding, then at the text around each BEGIN marker. */
 #include "base/tls/pem_hint.h"
 
-#include <fcntl.h>
-#include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
+#include <sys/stat.h>
 
-#include "base/slice.h"
+#include "base/text/text_file.h"
 
 enum { INSPECTED_SIZE_MAX = 1024 * 1024 };
 
@@ -29,9 +27,12 @@ static const char *encoding_hint(struct slice text)
     if (text.len > 2 && text.p[0] == 0x30 && ((text.p[1] & 0x80) != 0 || text.p[2] == 0x02)) {
         return "; the file is binary (DER or PKCS #12): convert it to PEM with openssl";
     }
-    if (slice_starts(text, SLICE_LIT("\xff\xfe")) || slice_starts(text, SLICE_LIT("\xfe\xff")) ||
-        (text.len > 1 && (text.p[0] == '\0') != (text.p[1] == '\0'))) {
+    if (text_file_is_utf16(text)) {
         return "; the file is in UTF-16: save it as ASCII or UTF-8";
+    }
+    if (memchr(text.p, '\0', text.len) != NULL) {
+        return "; the file is not UTF-8 text (it may be UTF-16 without a byte order mark): save "
+               "it as ASCII or UTF-8";
     }
     if (slice_starts(text, SLICE_LIT("LS0tLS1CRUdJTi"))) {
         return "; the whole file is encoded in base64: decode it with base64 -d";
@@ -74,21 +75,19 @@ static const char *content_hint(struct slice text, enum pem_content expected)
 
 const char *pem_hint(const char *path, enum pem_content expected)
 {
-    const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK); /* a pipe must not block */
-    if (fd < 0) {
-        return "";
+    struct stat status;
+    if (stat(path, &status) != 0 || S_ISFIFO(status.st_mode)) {
+        return ""; /* OpenSSL has already emptied a pipe */
     }
-    char *bytes = malloc(INSPECTED_SIZE_MAX);
-    const ssize_t size = bytes == NULL ? -1 : pread(fd, bytes, INSPECTED_SIZE_MAX, 0);
-    (void)close(fd); /* nothing was written */
+    struct buf bytes = BUF_INIT;
+    const int rc = file_read(path, INSPECTED_SIZE_MAX, FILE_NO_WAIT, &bytes, NULL);
     const char *hint = "";
-    if (size >= 0) {
-        const struct slice text = slice_of(bytes, (size_t)size);
+    if (rc == 0 || rc == E_TOOBIG) {
+        const struct slice text = buf_slice(&bytes);
         hint = encoding_hint(text);
         hint = hint[0] == '\0' ? layout_hint(text) : hint;
         hint = hint[0] == '\0' ? content_hint(text, expected) : hint;
-        explicit_bzero(bytes, (size_t)size); /* it may hold a private key */
     }
-    free(bytes);
+    text_file_wipe(&bytes); /* it may hold a private key */
     return hint;
 }

@@ -3,11 +3,9 @@
 #include <string.h>
 #include <strings.h>
 
-#include "base/text.h"
 #include "base/text/hcl.h"
 #include "base/text/json_member.h"
 #include "base/text/syntax_error.h"
-#include "base/text/text_file.h"
 #include "cli/acl/acl.h"
 #include "cli/input.h"
 
@@ -155,10 +153,9 @@ static int add_template_file(struct cli_call *call, json_t *o, const char *key, 
 {
     struct buf *text = cli_buf(call);
     struct errmsg e = {""};
-    if (input_file(path, text, &e) != 0) {
+    if (input_text_file(path, 0, text, &e) != 0) {
         return cli_error("%s", e.text);
     }
-    text_to_utf8(text);
     const char *content = cli_string(text);
     json_error_t error;
     json_t *root = json_loadb(content, text->len, 0, &error);
@@ -275,14 +272,7 @@ char *acl_text(struct cli_call *call, const char *value)
 {
     struct buf *text = cli_buf(call);
     struct errmsg e = {""};
-    int rc = input_argument(value, text, &e);
-    rc = rc == 0 ? text_file_decode(text, &e) : rc;
-    const unsigned invalid_line = rc == 0 ? text_file_invalid_line(buf_slice(text)) : 0;
-    if (invalid_line > 0) {
-        rc = err_set(&e, E_INVAL, "line %u is not valid UTF-8; save the file as UTF-8",
-                     invalid_line);
-    }
-    if (rc != 0) {
+    if (input_text_argument(value, text, &e) != 0) {
         (void)cli_error("Cannot read '%s': %s", value, e.text);
         return NULL;
     }

@@ -8,7 +8,6 @@
 
 #include "base/durable.h"
 #include "base/net/http_environment.h"
-#include "base/text/text_file.h"
 #include "cli/acl/acl.h"
 #include "cli/input.h"
 
@@ -86,11 +85,8 @@ static int login_run(struct cli_call *call)
     }
     struct errmsg e = {""};
     struct buf *file = cli_buf(call);
-    if (input_file(v->bearer, file, &e) != 0) {
+    if (input_text_file(v->bearer, 0, file, &e) != 0) {
         return cli_error("%s", e.text);
-    }
-    if (text_file_decode(file, &e) != 0) {
-        return cli_error("Cannot read %s: %s", v->bearer, e.text);
     }
     char *bearer = cli_string(file);
     bearer += strspn(bearer, " \t\r\n");

@@ -1,5 +1,4 @@
 /* routes policy read, write and delete. The server validates the policy. */
-#include "base/text/text_file.h"
 #include "cli/input.h"
 #include "cli/request.h"
 
@@ -31,7 +30,7 @@ static int policy_write_run(struct cli_call *call)
 {
     struct buf *policy = cli_buf(call);
     struct errmsg e;
-    if (input_file(call->args[0], policy, &e) != 0 || text_file_decode(policy, &e) != 0) {
+    if (input_text_file(call->args[0], 0, policy, &e) != 0) {
         return cli_error("Error writing the gateway policy: %s", e.text);
     }
     struct cli_request *q = cli_request(call, "PUT", POLICY_PATH);

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/divisor.h"
+#include "base/file_read.h"
 
 static const struct slice head = {"    server ", 11};
 static const struct slice mark = {"; # name", 8}; /* at the end of a line */
@@ -224,13 +225,10 @@ size_t gateway_names_resolve(struct buf *text, struct slice before, gateway_look
 
 size_t gateway_names_settle(struct buf *text, const char *file)
 {
+    enum { PREVIOUS_FILE_MAX = 512 * 1024 * 1024 };
     struct buf before = BUF_INIT;
-    FILE *f = file == NULL ? NULL : fopen(file, "re");
-    while (f != NULL && !feof(f) && !ferror(f) && buf_reserve(&before, 65536) != NULL) {
-        before.len += fread(before.p + before.len, 1, 65536, f);
-    }
-    if (f != NULL) {
-        (void)fclose(f); /* was only read */
+    if (file != NULL) {
+        (void)file_read(file, PREVIOUS_FILE_MAX, 0, &before, NULL); /* it may not exist yet */
     }
     const size_t n_names = gateway_names_resolve(text, buf_slice(&before), gateway_look_up_names);
     buf_fini(&before);

@@ -3,7 +3,6 @@
 
 #include <stdlib.h>
 
-#include "base/text.h"
 #include "base/text/syntax_error.h"
 #include "cli/gateway/own_yaml.h"
 #include "cli/input.h"
@@ -90,12 +89,8 @@ int own_config_merge(const char *path, struct buf *generated, struct errmsg *e)
     if (path == NULL) {
         return 0;
     }
-    int rc = input_file(path, &own, e);
-    if (rc == 0) {
-        text_to_utf8(&own);
-        rc = buf_ok(&own) ? own_config_merge_text(buf_slice(&own), generated, e)
-                          : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-    }
+    int rc = input_text_file(path, 0, &own, e);
+    rc = rc == 0 ? own_config_merge_text(buf_slice(&own), generated, e) : rc;
     if (rc != 0) {
         err_prefix(e, "cannot merge %s", path);
     }

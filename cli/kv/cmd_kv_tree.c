@@ -10,7 +10,6 @@
 
 #include "api/http/target.h"
 #include "base/escape.h"
-#include "base/text.h"
 #include "base/text/json.h"
 #include "base/text/json_member.h"
 #include "cli/input.h"
@@ -412,11 +411,10 @@ static int import_run(struct cli_call *call)
     }
     struct buf *data = cli_buf(call);
     struct errmsg e = {""};
-    if (input_argument(source, data, &e) != 0) {
+    if (input_text_argument(source, data, &e) != 0) {
         return cli_error("Error! %s", e.text);
     }
-    text_to_utf8(data);
-    const json_t *list = buf_ok(data) ? cli_own(call, input_json(buf_slice(data), &e)) : NULL;
+    const json_t *list = cli_own(call, input_json(buf_slice(data), &e));
     buf_fini(data); /* the file can be large */
     if (list == NULL) {
         const bool is_file = source[0] == '@' || strcmp(source, "-") == 0;

@@ -167,7 +167,7 @@ static int secrets_parse(struct cli_call *call, struct slice text, json_t **root
     }
     struct buf *decoded = cli_buf(call);
     buf_add_slice(decoded, text);
-    if (text_file_decode(decoded, e) != 0) {
+    if (text_file_decode(decoded, 0, e) != 0) {
         return E_INVAL;
     }
     const struct slice content = slice_trim(buf_slice(decoded), " \t\r\n");

@@ -7,7 +7,6 @@
 
 #include "base/clock.h"
 #include "base/escape.h"
-#include "base/text.h"
 #include "cli/input.h"
 #include "cli/output.h"
 
@@ -18,8 +17,7 @@ static int admin_read_fixed_key(const char *file, struct buf *key, struct errmsg
 {
     int rc = 0;
     if (file != NULL) {
-        rc = input_file(file, key, e);
-        text_to_utf8(key);
+        rc = input_text_file(file, 0, key, e);
     } else {
         buf_add_slice(key, slice_str(getenv("ROLLCALL_ADMIN_KEY")));
     }

@@ -10,6 +10,8 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "base/text/text_file.h"
+
 enum { PEM_FILE_MAX = 64 << 20 };
 
 static void pem_file_free(void *pointer)
@@ -54,37 +56,26 @@ static bool pem_file_open(struct cli_call *call, struct pem_file *file, const ch
            pem_file_is_regular(&file->status);
 }
 
-static bool pem_file_load(struct cli_call *call, struct pem_file *file)
-{
-    const size_t size = (size_t)file->status.st_size;
-    struct buf *content = cli_buf(call);
-    char *text = buf_reserve(content, size + 1);
-    if (text == NULL) {
-        errno = ENOMEM;
-        return false;
-    }
-    for (ssize_t n = 1; n > 0 && content->len < size; content->len += (size_t)n) {
-        n = read(file->fd, text + content->len, size - content->len);
-        if (n < 0) {
-            return false;
-        }
-    }
-    file->text = slice_of(text, content->len);
-    return true;
-}
-
 struct pem_file *pem_file_read(struct cli_call *call, const char *path, struct errmsg *e)
 {
     struct pem_file *file = cli_alloc(call, sizeof *file, pem_file_free);
     file->fd = file->directory_fd = -1;
-    if (pem_file_open(call, file, path) && pem_file_load(call, file)) {
-        return file;
+    struct buf *content = cli_buf(call);
+    if (!pem_file_open(call, file, path) ||
+        file_read_fd(file->fd, PEM_FILE_MAX, content, NULL) != 0) {
+        const int cause = errno;
+        (void)err_set(e, E_IO, "cannot read %s: %s", path,
+                      cause == EINVAL ? "it is not a regular file" : strerror(cause));
+        errno = cause;
+        return NULL;
     }
-    const int cause = errno;
-    (void)err_set(e, E_IO, "cannot read %s: %s", path,
-                  cause == EINVAL ? "it is not a regular file" : strerror(cause));
-    errno = cause;
-    return NULL;
+    if (text_file_decode(content, FILE_KEEP_INVALID_UTF8, e) != 0) {
+        err_prefix(e, "cannot read %s as PEM", path);
+        errno = EILSEQ;
+        return NULL;
+    }
+    file->text = buf_slice(content);
+    return file;
 }
 
 static bool pem_file_copy_attribute(int from, int to, const char *name)

@@ -134,8 +134,6 @@ static struct slice pem_find_line(struct slice text, struct slice prefix)
 
 struct slice pem_first_certificate(struct slice text)
 {
-    const struct slice mark = SLICE_LIT("\xEF\xBB\xBF"); /* OpenSSL skips a byte order mark */
-    text = slice_from(text, slice_starts(text, mark) ? mark.len : 0);
     const struct slice first = pem_find_line(text, SLICE_LIT("-----BEGIN CERTIFICATE-----"));
     if (first.len == 0) {
         return first;

@@ -3,10 +3,10 @@
 #include "cli/validate/checks.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/text/text_file.h"
 #include "cli/output.h"
 #include "cli/setup/setup_host.h"
 #include "cli/setup/setup_paths.h"
@@ -14,21 +14,17 @@
 
 #define RENEW_TIMER "rollcall-renew.timer"
 
-enum { PEM_SIZE_MAX = 64 * 1024 }; /* a longer file is truncated */
+enum { PEM_SIZE_MAX = 1024 * 1024 };
 
-struct renewal_file {
-    char data[PEM_SIZE_MAX];
-    struct slice text; /* empty if the file cannot be read */
-};
-
-static void renewal_read(struct renewal_file *file, const char *path)
+/* Returns the text of the file @path, which is empty after an error. The caller frees it. */
+static struct buf renewal_read(const char *path)
 {
-    const int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    const ssize_t size = fd >= 0 ? read(fd, file->data, sizeof file->data) : 0;
-    file->text = slice_of(file->data, size > 0 ? (size_t)size : 0);
-    if (fd >= 0) {
-        (void)close(fd); /* nothing was written */
+    struct buf text = BUF_INIT;
+    if (text_file_read(path, PEM_SIZE_MAX, FILE_NO_WAIT | FILE_KEEP_INVALID_UTF8, &text, NULL) !=
+        0) {
+        text_file_wipe(&text);
     }
+    return text;
 }
 
 static bool renewal_is_missing(const char *path)
@@ -50,22 +46,25 @@ static bool renewal_directory_is_for_trust(const struct config *c)
 
 static bool renewal_is_signed(const char *path, struct slice ca)
 {
-    static struct renewal_file cert;
-    renewal_read(&cert, path);
-    return cert.text.len == 0 || pem_is_signed_by(cert.text, ca);
+    struct buf cert = renewal_read(path);
+    const bool is_signed = cert.len == 0 || pem_is_signed_by(buf_slice(&cert), ca);
+    text_file_wipe(&cert); /* the file can have the key too */
+    return is_signed;
 }
 
 /* Returns false after a warning. A site can buy its HTTPS certificate, so the CA needs to have
  * signed only one of the two certificates. */
 static bool renewal_check_ca(const char *https_cert, const char *rpc_cert)
 {
-    static struct renewal_file ca;
-    static struct renewal_file key;
-    renewal_read(&ca, SETUP_CA_CERT);
-    renewal_read(&key, SETUP_CA_KEY);
-    const bool is_readable = ca.text.len > 0 && key.text.len > 0;
-    const bool matches = pem_key_matches(ca.text, key.text);
-    explicit_bzero(key.data, sizeof key.data);
+    struct buf ca = renewal_read(SETUP_CA_CERT);
+    struct buf key = renewal_read(SETUP_CA_KEY);
+    const bool is_readable = ca.len > 0 && key.len > 0;
+    const bool matches = is_readable && pem_key_matches(buf_slice(&ca), buf_slice(&key));
+    const bool has_signed =
+        matches && ((https_cert != NULL && renewal_is_signed(https_cert, buf_slice(&ca))) ||
+                    (rpc_cert != NULL && renewal_is_signed(rpc_cert, buf_slice(&ca))));
+    text_file_wipe(&key);
+    buf_fini(&ca);
     if (!is_readable && geteuid() != 0) {
         return true;
     }
@@ -74,8 +73,7 @@ static bool renewal_check_ca(const char *https_cert, const char *rpc_cert)
                         ", so `rollcall tls cert renew` fails. Restore both files of the "
                         "cluster's CA");
     }
-    if ((https_cert != NULL && renewal_is_signed(https_cert, ca.text)) ||
-        (rpc_cert != NULL && renewal_is_signed(rpc_cert, ca.text))) {
+    if (has_signed) {
         return true;
     }
     return cli_fail("Warning: the CA in " SETUP_CA_DIR
@@ -106,26 +104,25 @@ static bool renewal_bundle_trusts(struct slice bundle, struct slice ca)
  * ca_file can have only the CA of client certificates. */
 static void renewal_check_trust(const struct config *c)
 {
-    static struct renewal_file ca;
-    static struct renewal_file trusted;
     if (!installation_is_from_setup(c) ||
         !slice_is(slice_str(c->https.ca_file), SETUP_TRUSTED_CA) ||
         slice_str(c->https.ca_path).len > 0) {
         return;
     }
-    renewal_read(&ca, SETUP_CA_CERT);
-    renewal_read(&trusted, SETUP_TRUSTED_CA);
-    if (ca.text.len == 0 || trusted.text.len == 0 || trusted.text.len == PEM_SIZE_MAX ||
-        renewal_bundle_trusts(trusted.text, ca.text)) {
-        return;
-    }
-    if (renewal_is_signed(SETUP_SERVER_CERT, ca.text)) {
+    struct buf ca = renewal_read(SETUP_CA_CERT);
+    struct buf trusted = renewal_read(SETUP_TRUSTED_CA);
+    const bool lacks_ca = ca.len > 0 && trusted.len > 0 &&
+                          !renewal_bundle_trusts(buf_slice(&trusted), buf_slice(&ca));
+    const bool has_signed = lacks_ca && renewal_is_signed(SETUP_SERVER_CERT, buf_slice(&ca));
+    buf_fini(&trusted);
+    buf_fini(&ca);
+    if (has_signed) {
         (void)cli_error("Warning: " SETUP_TRUSTED_CA " lacks the CA in " SETUP_CA_DIR
                         ", which signed " SETUP_SERVER_CERT
                         ", so clients with that file reject this server. If the CA was rotated, "
                         "copy " SETUP_CA_CERT " to old-ca.pem, install the new CA in " SETUP_CA_DIR
                         ", and run `rollcall tls cert renew -old-ca=old-ca.pem`");
-    } else {
+    } else if (lacks_ca) {
         (void)cli_error("Warning: " SETUP_TRUSTED_CA " lacks the CA in " SETUP_CA_DIR
                         ", so clients with that file would reject its certificates. Install the "
                         "cluster's CA there, or add this CA to every CA file");

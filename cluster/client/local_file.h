@@ -22,7 +22,7 @@ struct local_file {
 int local_file_init(struct local_file *file, const char *data_dir, struct errmsg *e);
 void local_file_close(struct local_file *file);
 
-/* Appends the content to @out. Returns 0, E_NOTFOUND if there is no file, or another error. */
+/* Reads into the empty @out. Returns 0, E_NOTFOUND if there is no file, or another error. */
 int local_file_read(const struct local_file *file, struct buf *out, struct errmsg *e);
 /* Creates or replaces the file durably, with mode 0600. Both kinds of write first allocate disk
  * space for @reserve more bytes. They return E_FULL and change nothing if the disk lacks space. */

@@ -9,12 +9,12 @@
 
 #include "base/clock.h"
 #include "base/durable.h"
+#include "base/file_read.h"
 #include "cluster/client/local_state.h"
 
 #define TEMPORARY_SUFFIX ".tmp"
 
 enum {
-    READ_SIZE = 16 * 1024,
     ALLOCATION_STEP = 4096,
     CLOCK_STEP_MAX_MS = 60000 /* after a larger step backward, the age of the file is unknown */
 };
@@ -43,37 +43,13 @@ void local_file_close(struct local_file *file)
     }
 }
 
-static int local_file_read_all(const struct local_file *file,
-                               int fd,
-                               struct buf *out,
-                               struct errmsg *e)
-{
-    while (out->len <= LOCAL_FILE_MAX) {
-        char *room = buf_reserve(out, READ_SIZE);
-        if (room == NULL) {
-            return err_set(e, E_NOMEM, "cannot read %s: %s", file->path, err_text(E_NOMEM));
-        }
-        const ssize_t got = read(fd, room, READ_SIZE);
-        if (got == 0) {
-            return 0;
-        }
-        if (got < 0 && errno != EINTR) {
-            return local_file_error(file, "read", e);
-        }
-        out->len += got > 0 ? (size_t)got : 0;
-    }
-    return err_set(e, E_CORRUPT, "%s is too large", file->path);
-}
-
 int local_file_read(const struct local_file *file, struct buf *out, struct errmsg *e)
 {
-    const int fd = open(file->path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) {
-        return errno == ENOENT ? E_NOTFOUND : local_file_error(file, "open", e);
+    const int rc = file_read(file->path, LOCAL_FILE_MAX, 0, out, NULL);
+    if (rc == E_TOOBIG) {
+        return err_set(e, E_CORRUPT, "%s is too large", file->path);
     }
-    const int rc = local_file_read_all(file, fd, out, e);
-    (void)close(fd); /* it was only read */
-    return rc;
+    return rc == 0 || rc == E_NOTFOUND ? rc : local_file_error(file, "read", e);
 }
 
 /* Like local_file_error(), for a step that has not changed the file. */

@@ -3,13 +3,13 @@
  * and repeated. */
 #include "cluster/federation/federation_private.h"
 
-#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/durable.h"
+#include "base/file_read.h"
 #include "base/hash.h"
 #include "base/log/log.h"
 
@@ -42,22 +42,17 @@ void known_servers_load(struct federation *federation)
         return;
     }
     known_servers_path(federation, path);
-    FILE *in = fopen(path, "re");
-    if (in == NULL) {
-        if (errno != ENOENT) {
-            log_warn(WAN_LOG, "Cannot read the saved WAN members: path=%s error=\"%s\"", path,
-                     strerror(errno));
-        }
-        return;
+    struct buf content = BUF_INIT;
+    struct errmsg e;
+    const int rc = file_read(path, FILE_SIZE_MAX, 0, &content, &e);
+    if (rc == 0) {
+        directory_decode(&federation->directory, buf_slice(&content));
+        federation->has_loaded = federation->directory.members.len > 0;
+        federation->saved_hash = known_servers_hash(buf_slice(&content));
+    } else if (rc != E_NOTFOUND) {
+        log_warn(WAN_LOG, "Cannot read the saved WAN members: path=%s error=\"%s\"", path, e.text);
     }
-    char *bytes = malloc(FILE_SIZE_MAX);
-    const struct slice content =
-        slice_of(bytes, bytes == NULL ? 0 : fread(bytes, 1, FILE_SIZE_MAX, in));
-    (void)fclose(in); /* only read from */
-    directory_decode(&federation->directory, content);
-    federation->has_loaded = federation->directory.members.len > 0;
-    federation->saved_hash = known_servers_hash(content);
-    free(bytes);
+    buf_fini(&content);
 }
 
 static void known_servers_write(uv_work_t *work)

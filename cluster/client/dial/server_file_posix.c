@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/durable.h"
+#include "base/file_read.h"
 #include "base/log/log.h"
 
 enum { SERVER_FILE_MAX = 32 * 1024 }; /* holds REG_SERVERS_MAX servers */
@@ -21,19 +22,19 @@ void server_file_load(const struct server_file *file, struct server_list *list)
 {
     char path[PATH_MAX];
     server_file_path(file, path);
-    FILE *in = fopen(path, "re");
-    if (in == NULL) {
-        if (errno != ENOENT) {
+    struct buf bytes = BUF_INIT;
+    struct errmsg e;
+    int rc = file_read(path, SERVER_FILE_MAX, 0, &bytes, &e);
+    if (rc != 0) {
+        if (rc != E_NOTFOUND) {
             log_warn("agent.client", "Cannot read the saved servers: path=%s error=\"%s\"", path,
-                     strerror(errno));
+                     e.text);
         }
+        buf_fini(&bytes);
         return;
     }
-    char *bytes = malloc(SERVER_FILE_MAX);
-    const size_t size = bytes == NULL ? 0 : fread(bytes, 1, SERVER_FILE_MAX, in);
-    (void)fclose(in); /* only read from */
-    const int rc = server_list_decode(list, file->join_hash, slice_of(bytes, size));
-    free(bytes);
+    rc = server_list_decode(list, file->join_hash, buf_slice(&bytes));
+    buf_fini(&bytes);
     if (rc == E_INVAL) {
         log_info("agent.client", "Ignoring the saved servers, because retry_join has changed");
     } else if (rc != 0) {

@@ -76,7 +76,6 @@ def test_kv_export_reproduces_the_imported_file(node, tmp_path):
         pytest.param(codecs.BOM_UTF8, "utf-8", id="utf-8-bom"),
         pytest.param(codecs.BOM_UTF16_LE, "utf-16le", id="utf-16le-bom"),
         pytest.param(codecs.BOM_UTF16_BE, "utf-16be", id="utf-16be-bom"),
-        pytest.param(b"", "utf-16le", id="utf-16le"),
     ],
 )
 def test_kv_import_reads_windows_encodings(node, bom, encoding):
@@ -85,6 +84,15 @@ def test_kv_import_reads_windows_encodings(node, bom, encoding):
     output = node.output("kv", "import", f"-prefix=/{prefix}/", "-", stdin=data)
     assert output == lines("Imported", [f"{prefix}/{key}" for key in KEYS])
     assert node.output("kv", "export", prefix) == EXPORTED.replace('"a/', f'"{prefix}/a/')
+
+
+def test_kv_import_rejects_utf_16_without_a_mark_but_kv_put_keeps_its_bytes(node):
+    data = EXPORTED.encode("utf-16le")
+    output = node.output("kv", "import", "-", stdin=data, status=1)
+    assert "not UTF-8 text" in output and "UTF-16 without a byte order mark" in output
+    for value in (data, codecs.BOM_UTF16_LE + data, codecs.BOM_UTF8 + b"x"):
+        node.output("kv", "put", "binary", "-", stdin=value)
+        assert base64.b64decode(node.get("/v1/kv/binary")[0]["Value"]) == value
 
 
 def test_kv_import_writes_many_keys_in_order_up_to_an_error(node):

@@ -38,11 +38,12 @@ def read_statuses(node, rules):
     [
         (f"{ALLOW}\0{DENY}".encode(), "line 2 contains a NUL byte"),
         (f"{ALLOW}\0{DENY}".encode("utf-16"), "line 2 contains a NUL byte"),
-        (f"{ALLOW}{DENY}".encode("utf-32"), "line 1 contains a NUL byte"),
+        (f"{ALLOW}{DENY}".encode("utf-32"), "the file is in UTF-32"),
+        (f"{ALLOW}{DENY}".encode("utf-16le"), "UTF-16 without a byte order mark"),
         (f"{ALLOW}# caf\xe9\n{DENY}".encode("latin-1"), "line 2 is not valid UTF-8"),
         (f"{ALLOW}# comment\n{DENY}".replace("\n", "\r").encode(), "ends with CR alone"),
     ],
-    ids=["nul", "nul-in-utf-16", "utf-32", "latin-1", "cr"],
+    ids=["nul", "nul-in-utf-16", "utf-32", "utf-16-without-mark", "latin-1", "cr"],
 )
 def test_rules_that_would_be_misread_are_rejected(node, tmp_path, content, message):
     (tmp_path / "rules").write_bytes(content)
@@ -71,15 +72,16 @@ def test_other_json_errors_in_rules_are_rejected(node, rules):
     assert response.status == 500 and "Failed to parse ACL rules" in response.text
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16le", "utf-16be"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16le", "utf-16be"])
 def test_token_file_may_have_a_windows_encoding(node, tmp_path, encoding):
-    (tmp_path / "token").write_bytes(f"{node.token}\r\n".encode(encoding))
+    (tmp_path / "token").write_bytes(f"\ufeff{node.token}\r\n".encode(encoding))
     args = ("acl", "policy", "list", "-token-file=token")
     assert "global-management" in node.output(*args, token=None, cwd=tmp_path)
 
 
-def test_token_file_with_a_nul_byte_is_rejected(node, tmp_path):
-    (tmp_path / "token").write_bytes(bytes(36))
+@pytest.mark.parametrize("content", [bytes(36), "ab".encode("utf-16le"), "ab".encode("utf-16be")])
+def test_token_file_with_a_nul_byte_is_rejected(node, tmp_path, content):
+    (tmp_path / "token").write_bytes(content)
     output = node.output("members", "-token-file=token", status=1, token=None, cwd=tmp_path)
     assert "token file 'token': line 1 contains a NUL byte" in output
 
@@ -150,6 +152,7 @@ def authority(binary, tmp_path_factory):
 
 PEM_MISTAKES = {
     "in UTF-16": lambda pem: pem.encode("utf-16"),
+    "UTF-16 without a byte order mark": lambda pem: pem.encode("utf-16le"),
     "binary (DER": lambda pem: base64.b64decode("".join(pem.splitlines()[1:-1])),
     "is indented": lambda pem: textwrap.indent(pem, "    ").encode(),
     "joined on one line": lambda pem: (pem.rstrip() + pem).encode(),

@@ -111,10 +111,8 @@ static void peers_json_may_have_a_windows_encoding(void **state)
     static const struct {
         const char *mark;
         bool zero_before, zero_after;
-    } rows[] = {{"\xef\xbb\xbf", false, false},
-                {"\xff\xfe", false, true},
-                {"\xfe\xff", true, false},
-                {"", false, true}};
+    } rows[] = {
+        {"\xef\xbb\xbf", false, false}, {"\xff\xfe", false, true}, {"\xfe\xff", true, false}};
     const struct recover_state known = {.n_servers = 0};
     struct errmsg e = {""};
     struct recovery_set set;

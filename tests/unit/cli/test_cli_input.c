@@ -1,4 +1,4 @@
-/* cli/input, base/text: what people save and type, as the commands understand it. */
+/* cli/input: what people type, as the commands understand it. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -7,38 +7,7 @@
 
 #include <cmocka.h>
 
-#include "base/text.h"
 #include "cli/input.h"
-
-static void texts_of_editors_become_utf8(void **state)
-{
-    (void)state;
-    const struct {
-        struct slice from, to;
-    } rows[] = {
-        {SLICE_LIT(""), SLICE_LIT("")},
-        {SLICE_LIT("{"), SLICE_LIT("{")},
-        {SLICE_LIT("\xef\xbb\xbf{}"), SLICE_LIT("{}")},
-        {SLICE_LIT("\xff\xfe"), SLICE_LIT("")},
-        {SLICE_LIT("\xff\xfe{\0\xfc\0"), SLICE_LIT("{\xc3\xbc")},
-        {SLICE_LIT("\xfe\xff\0{\x20\xac"), SLICE_LIT("{\xe2\x82\xac")},
-        {SLICE_LIT("{\0}\0"), SLICE_LIT("{}")},
-        {SLICE_LIT("\0{\0}"), SLICE_LIT("{}")},
-        {SLICE_LIT("\xff\xfe\x3d\xd8\x00\xde"), SLICE_LIT("\xf0\x9f\x98\x80")},
-        {SLICE_LIT("\xff\xfe\x3d\xd8x\0"), SLICE_LIT("\xef\xbf\xbdx")},
-        {SLICE_LIT("\xff\xfex\0y"), SLICE_LIT("x")}, /* half a unit at the end */
-        {SLICE_LIT("\xfc\xfd"), SLICE_LIT("\xfc\xfd")},
-    };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct buf b = BUF_INIT;
-        buf_add_slice(&b, rows[i].from);
-        text_to_utf8(&b);
-        if (!buf_ok(&b) || !slice_eq(buf_slice(&b), rows[i].to)) {
-            fail_msg("row %zu: %.*s", i, (int)b.len, b.p);
-        }
-        buf_fini(&b);
-    }
-}
 
 static void base64_may_have_line_ends(void **state)
 {
@@ -99,7 +68,6 @@ static void whole_numbers_keep_all_their_digits(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(texts_of_editors_become_utf8),
         cmocka_unit_test(base64_may_have_line_ends),
         cmocka_unit_test(whole_numbers_keep_all_their_digits),
     };
