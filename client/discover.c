@@ -38,7 +38,7 @@ static bool on_due(struct task *t, const struct server *to, struct request *r, u
     (void)to;
     request_init(r, "GET", "/v1/health/service/", d->subscription.name);
     request_param(r, "passing", "1");
-    request_param(r, "balance", ""); /* Consul and Rollcall 0.3.0 ignore it */
+    request_param(r, "balance", ""); /* Consul ignores it */
     if (d->tag != NULL) {
         request_param(r, "tag", d->tag);
     }

@@ -100,7 +100,7 @@ static int place_value(const struct place *p, const char *path, json_t *v, unsig
     return k.effect == SETTING_USED ? config_assign(p, &k, v) : config_read_value(p, &k, v, NULL);
 }
 
-/* Release 0.2.0 accepts any content in gossip_lan, so an error there must not prevent a start. */
+/* gossip_lan only gives a default, so an error there does not prevent a start. */
 static bool place_is_lenient(const char *path)
 {
     return slice_ieq(slice_of(path, strcspn(path, ".")), SLICE_LIT("gossip_lan"));

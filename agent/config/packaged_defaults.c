@@ -1,6 +1,5 @@
 /* The default data directory is used for as long as it contains data. It is then the directory that
- * the agent used last, even if data_dir contains data too: the units and images of release 0.2.0
- * ignore data_dir.
+ * the agent used last, even if data_dir contains data too.
  *
  * The packaged file is recognized by its content. Under a name that sorts first, it would add
  * bootstrap_expect = 1 to every installation whose operator has replaced rollcall.json. */

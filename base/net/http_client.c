@@ -199,8 +199,7 @@ const char *http_cure(struct http_answer *answer)
          ": check its name with rollcall acl auth-method list"},
         {403, "ACL not found",
          ": the token does not exist or has expired; check CONSUL_HTTP_TOKEN and -token"},
-        {404, "Invalid URL path",
-         ": the agent is Consul or an older Rollcall, or the address has a wrong path"},
+        {404, "Invalid URL path", ": the agent is Consul, or the address has a wrong path"},
         {410, "History is not retained", ": choose a later time"},
         {500, "No cluster leader",
          ": a quorum of the servers must be running and able to reach each other; list them with "

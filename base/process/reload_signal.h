@@ -20,7 +20,6 @@ enum reload_result {
     RELOAD_FAILED = 0,
     RELOAD_APPLIED = 1,
     RELOAD_NEEDS_RESTART = 2, /* applied, except for settings that require a restart */
-    RELOAD_UNCONFIRMED = 3,   /* the process reports no results, and was sent SIGHUP */
 };
 
 /* Shows other processes that this one accepts RELOAD_SIGNAL. All threads must have blocked it. */

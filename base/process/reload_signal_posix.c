@@ -1,12 +1,11 @@
-/* RELOAD_SIGNAL would kill an agent of release 0.2.0, which may still run after an upgrade. The
- * requester therefore first reads in /proc whether the agent has a handler for it.
+/* RELOAD_SIGNAL would kill a process that is not an agent. The requester therefore first reads in
+ * /proc whether the process has a handler for it.
  *
  * The reply is SIGURG with the result as its value. Processes ignore that signal by default, so a
  * late reply does not harm a process that has reused the requester's ID. */
 #include "base/process/reload_signal.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -75,7 +74,11 @@ static int reload_signal_wait(pid_t pid,
 int reload_signal_request(pid_t pid, enum reload_result *result, struct errmsg *e)
 {
     const uint64_t handled = reload_signal_read_status(pid, "SigCgt:", 16);
-    const bool replies = ((handled >> (RELOAD_SIGNAL - 1)) & 1) != 0;
+    if (((handled >> (RELOAD_SIGNAL - 1)) & 1) == 0) {
+        return err_set(e, E_NOTFOUND,
+                       "/proc shows no running Rollcall agent with the process ID %d; check -pid",
+                       (int)pid);
+    }
     sigset_t reply;
     (void)sigemptyset(&reply); /* these calls cannot fail for a valid signal */
     (void)sigaddset(&reply, SIGURG);
@@ -84,10 +87,9 @@ int reload_signal_request(pid_t pid, enum reload_result *result, struct errmsg *
      */
     const uid_t user = (uid_t)reload_signal_read_status(pid, "Uid:", 10);
     if ((geteuid() == 0 && setresuid((uid_t)-1, (uid_t)-1, user) != 0) ||
-        kill(pid, replies ? RELOAD_SIGNAL : SIGHUP) != 0) {
+        kill(pid, RELOAD_SIGNAL) != 0) {
         return err_set(e, errno == ESRCH ? E_NOTFOUND : E_DENIED, "cannot signal process %d: %s",
                        (int)pid, strerror(errno));
     }
-    *result = RELOAD_UNCONFIRMED;
-    return replies ? reload_signal_wait(pid, &reply, result, e) : 0;
+    return reload_signal_wait(pid, &reply, result, e);
 }

@@ -189,8 +189,6 @@ static int reload_process(const char *pid_text)
         case RELOAD_NEEDS_RESTART:
             return cli_println(
                 "Configuration reloaded. The agent's log names settings that require a restart");
-        case RELOAD_UNCONFIRMED:
-            return cli_println("Sent SIGHUP. This agent reports the result only in its log");
         case RELOAD_FAILED:
             break;
     }

@@ -34,32 +34,6 @@ static const struct flag history_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* Describes an event of an older server, which sends no Summary. */
-static void add_legacy_summary(struct buf *out, const json_t *e)
-{
-    const char *service = object_str(e, "Service");
-    const char *to = object_str(e, "To");
-    const bool is_flapping = strcmp(object_str(e, "Kind"), "flaps") == 0;
-    if (*object_str(e, "Text") != '\0') {
-        buf_add_str(out, object_str(e, "Text"));
-    } else if (*service == '\0') {
-        buf_printf(out, "node %s", object_str(e, "Node"));
-    } else if (object_int(e, "Count") > 1 && !is_flapping) {
-        buf_printf(out, "%lld instances of %s", object_int(e, "Count"), service);
-    } else {
-        buf_printf(out, "%s (%s)", service, object_str(e, "Instance"));
-    }
-    if (is_flapping) {
-        buf_printf(out, " changed its status %lld times", object_int(e, "Count"));
-    } else if (strcmp(object_str(e, "Kind"), "health") == 0) {
-        if (strcmp(to, "away") == 0) {
-            const struct slice reason = slice_str(object_str(e, "Why"));
-            to = slice_starts(reason, SLICE_LIT("deregistered")) ? "deregistered" : "unreachable";
-        }
-        buf_printf(out, " -> %s", to);
-    }
-}
-
 /* Appends the time span of merged changes, from one second. A flapping event already has it. */
 static void add_time_span(struct buf *out, const json_t *e)
 {
@@ -92,21 +66,11 @@ static void cell_event_reason(struct table *t, const json_t *e)
     table_take(t, &text);
 }
 
-static void cell_event(struct table *t, const json_t *event)
-{
-    struct buf text = BUF_INIT;
-    buf_add_str(&text, object_str(event, "Summary"));
-    if (text.len == 0) {
-        add_legacy_summary(&text, event);
-    }
-    table_take(t, &text);
-}
-
 static void history_pretty(struct buf *out, const json_t *root)
 {
     static const struct column columns[] = {
         {"Time", "Time", cell_time, NO_WRAP},
-        {"Event", NULL, cell_event, WRAP},
+        {"Event", "Summary", cell_value, WRAP},
         {"Reason", NULL, cell_event_reason, WRAP},
         {"By", NULL, cell_author, WRAP},
     };

@@ -220,10 +220,7 @@ static int maint_change_remote(struct cli_call *call, const char *node, const js
     struct cli_request *q = cli_request(call, "PUT", "/v1/x/maintenance");
     q->body = slice_str(cli_encode(call, body, 0));
     if (!cli_try(q)) {
-        const bool is_older = q->response.status == 400 && strstr(q->error.text, "Period") != NULL;
-        return cli_error(
-            "%s: %s%s", maint_failure(call), q->error.text,
-            is_older ? "\nUpgrade the servers, or run the command on the node without -node." : "");
+        return cli_error("%s: %s", maint_failure(call), q->error.text);
     }
     if (!maint_read_state(call, node, id, &after)) {
         return 1;
@@ -296,31 +293,17 @@ static int maint_report_choices(const struct cli_request *found, const char *pro
                      (int)text->len - 1, cli_string(text));
 }
 
-/* Returns false if @found has failed, or comes from a server that ignores the parameter "id". */
-static bool maint_is_list_of(const struct cli_request *found, const char *id)
-{
-    const json_t *rows = json_object_get(found->json, "Rows");
-    for (size_t i = 0; i < json_array_size(rows); i++) {
-        const char *listed = object_str(json_array_get(rows, i), "ID");
-        if (strncmp(listed, id, strlen(id)) != 0 || strchr("@", listed[strlen(id)]) == NULL) {
-            return false;
-        }
-    }
-    return found->rc == 0;
-}
-
 /* Explains why the list @found has no instance with the ID. Returns 1. */
 static int maint_report_unknown(const struct cli_request *found)
 {
     struct cli_call *call = found->call;
     const struct maint_values *v = call->values;
     const struct cli_request *named = maint_find_instances(call, "service");
-    if (!maint_is_list_of(found, v->service)) {
+    if (found->rc != 0) {
         return cli_error(
             "%s: Unknown service ID \"%s\", and the search on other nodes has failed: %s\nRun the "
             "command on the instance's host, without -node.",
-            maint_failure(call), v->service,
-            found->rc != 0 ? found->error.text : "the server needs an upgrade");
+            maint_failure(call), v->service, found->error.text);
     }
     if (object_int(named->json, "Total") > 0) {
         return maint_report_choices(
@@ -371,7 +354,7 @@ static int maint_change_instance(struct cli_call *call)
     }
     const struct cli_request *found = maint_find_instances(call, "id");
     const json_t *first = json_array_get(json_object_get(found->json, "Rows"), 0);
-    if (first != NULL && maint_is_list_of(found, v->service)) {
+    if (first != NULL) {
         /* On one node, "web" is sorted before "web@10.0.0.8", and only one instance has that ID. */
         const bool is_exact = v->node != NULL && strcmp(object_str(first, "ID"), v->service) == 0;
         return is_exact || object_int(found->json, "Total") == 1

@@ -49,7 +49,7 @@ static bool find_node(const json_t *root, bool wan, const char *node, struct reg
     if (!wan) {
         return find_in(root, node, c);
     }
-    /* An entry is named NODE. Without federation, release 0.2.0 names it NODE.DATACENTER. */
+    /* An entry is named NODE, without its datacenter. */
     char name[256];
     const char *dot = strrchr(node, '.');
     (void)snprintf(name, sizeof name, "%.*s", dot == NULL ? 0 : (int)(dot - node), node);
@@ -57,8 +57,7 @@ static bool find_node(const json_t *root, bool wan, const char *node, struct reg
         const json_t *dc = json_array_get(root, i);
         const json_t *list = json_object_get(dc, "Coordinates");
         if (strcmp(object_str(dc, "AreaID"), "wan") == 0 &&
-            strcmp(object_str(dc, "Datacenter"), dot + 1) == 0 &&
-            (find_in(list, name, c) || find_in(list, node, c))) {
+            strcmp(object_str(dc, "Datacenter"), dot + 1) == 0 && find_in(list, name, c)) {
             return true;
         }
     }

@@ -40,9 +40,6 @@ static const char *encode_body(struct cli_call *call)
 static int print_restored(struct cli_call *call, const json_t *response, bool dry_run)
 {
     const json_t *instances = json_object_get(response, dry_run ? "Instances" : "Restored");
-    if (instances == NULL) {
-        return cli_error("Error! This server cannot preview an undo: upgrade it first");
-    }
     for (size_t i = 0; i < json_array_size(instances); i++) {
         const json_t *instance = json_array_get(instances, i);
         if (dry_run) {

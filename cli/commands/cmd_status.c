@@ -88,8 +88,7 @@ static void status_report_gaps(struct cli_call *call, const json_t *root)
         array_join(names, unchecked, ", ");
         (void)cli_error(
             "Warning: these servers have not reported their own problems and those of their client "
-            "agents: %s. Run this command on each of them. Servers report only after the upgrade "
-            "is finalized.",
+            "agents: %s. Run this command on each of them.",
             cli_string(names));
     }
     if (object_bool(root, "FilteredByACLs")) {
@@ -212,8 +211,7 @@ static int status_run(struct cli_call *call)
         return status;
     }
     if (q->rc == 0 || q->response.status == 404) {
-        (void)cli_error(
-            "No status is available. The agent or its server may be Consul or an earlier release.");
+        (void)cli_error("No status is available. The agent may be Consul.");
     } else if (cli_send(q, "Error reading the status")) { /* it adds hints to the error */
         return status_show(call, q->json);
     } else if (strstr(q->error.text, "ACL system must be bootstrapped") != NULL) {

@@ -198,10 +198,7 @@ static struct cli_request *bootstrap_read_ports(struct cli_call *call)
         const char *host = bootstrap_host_of(agent);
         cli_param(q, "host", host);
         if (!cli_try(q)) {
-            (void)cli_error("Error reading the agent's xDS ports: %s",
-                            q->response.status == 404
-                                ? "this agent has no xDS; upgrade it to Rollcall 0.4.0 or later"
-                                : q->error.text);
+            (void)cli_error("Error reading the agent's xDS ports: %s", q->error.text);
             return NULL;
         }
         agent = bootstrap_agent_of(q);

@@ -111,9 +111,8 @@ static int follow_act_once(struct follow_watch *watch, struct cli_request *q, st
         return 0;
     }
     if (status == 404) {
-        return err_set(
-            e, E_NOTFOUND,
-            "the agent cannot follow Consul. Set -http-addr to a current Rollcall agent");
+        return err_set(e, E_NOTFOUND,
+                       "the agent cannot follow Consul. Set -http-addr to a Rollcall agent");
     }
     const int rc = status == 409 ? E_BUSY : E_INVAL;
     return err_set(e, status >= 500 ? E_AGAIN : rc, "%.*s%s", SLICE_ARGS(q->response.body),

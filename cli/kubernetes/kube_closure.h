@@ -2,7 +2,7 @@
  *
  * The last valid routes may serve such a path without its restriction. An instance therefore also
  * publishes each waiting route in a form that the servers reject, and replace with a closed route.
- * Servers without closed routes only reject it. */
+ */
 #ifndef CLI_KUBERNETES_KUBE_CLOSURE_H_
 #define CLI_KUBERNETES_KUBE_CLOSURE_H_
 

@@ -14,7 +14,6 @@ enum {
     MONITOR_MS = 500,
     TAKEOVER_MS = 3000,
     RETRY_MS = 250,
-    UNSUPPORTED_RETRY_MS = 5000,
     RECOVERY_MS = 1500, /* after an outage of the servers, the holder has this time to write */
     ROLE_MS = 20000,
     TIMEOUT_S = 1,
@@ -31,7 +30,7 @@ struct observation {
     bool has_failed;      /* the last read */
 };
 
-/* Reads the servers' record of the cluster. E_UNSUPPORTED: they do not record heartbeats. */
+/* Reads the servers' record of the cluster. */
 static int monitor_read(struct observation *seen, const struct kube_writer *writer)
 {
     struct cli_request *q = cli_get(writer->call, "/v1/kubernetes/syncs");
@@ -39,7 +38,7 @@ static int monitor_read(struct observation *seen, const struct kube_writer *writ
     cli_param_if(q, true, "consistent");
     if (!cli_try(q)) {
         seen->has_failed = true;
-        return q->response.status == 404 ? E_UNSUPPORTED : q->rc;
+        return q->rc;
     }
     const json_t *sync = json_array_get(q->json, 0);
     const char *holder = object_str(sync, "Session");
@@ -86,7 +85,7 @@ static int monitor_send_heartbeat(struct kube_monitor *monitor,
     report->has_failed = sent != 0;
     report->is_rejected = report->is_rejected || sent == E_NOTFOUND || sent == E_DENIED;
     pthread_mutex_unlock(&monitor->mutex);
-    return rc == E_UNSUPPORTED ? 0 : rc;
+    return rc;
 }
 
 /* Returns the time of the next round after one that began at @start_ms and had the result @rc. */
@@ -96,7 +95,7 @@ static uint64_t monitor_next_ms(enum kube_role role,
                                 int rc)
 {
     if (rc != 0) {
-        return start_ms + (rc == E_UNSUPPORTED ? UNSUPPORTED_RETRY_MS : RETRY_MS);
+        return start_ms + RETRY_MS;
     }
     if (role != KUBE_STANDBY) {
         return start_ms + HEARTBEAT_MS;

@@ -2,10 +2,7 @@
  *
  * It has its own connections and short timeouts, so neither a long scan nor a lost server delays
  * it. A standby that sees no heartbeat for 3 s destroys the holder's session, and the main thread
- * then acquires the lock. A wrong takeover is harmless, because the former holder cannot write.
- *
- * Servers of release 0.2.0 do not record heartbeats. A takeover then waits for the session's TTL.
- */
+ * then acquires the lock. A wrong takeover is harmless, because the former holder cannot write. */
 #ifndef CLI_KUBERNETES_KUBE_MONITOR_H_
 #define CLI_KUBERNETES_KUBE_MONITOR_H_
 

@@ -28,7 +28,7 @@ json_t *kube_settings_resolve(json_t *reduced, const struct kube_history *histor
  * Service loses the port of that name. If @port is 0, the number in @stored stays. */
 void kube_settings_note_port(json_t *service, json_int_t port, const json_t *stored);
 
-/* Returns new settings that describe the catalog's @instance. Release 0.2.0 stored none. */
+/* Returns new settings that describe the catalog's @instance, which has no stored settings. */
 json_t *kube_settings_inherit(const json_t *instance);
 
 /* Sets the member `warning` of the resolved @service for the unknown annotations of @reduced, which

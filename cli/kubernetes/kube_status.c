@@ -82,7 +82,7 @@ static int status_add_key(struct cli_call *call,
     return 0;
 }
 
-/* Adds what the servers know about the heartbeats. Release 0.2.0 returns 404. */
+/* Adds what the servers know about the heartbeats. */
 static int status_add_heartbeat(struct cli_call *call, json_t *status, struct errmsg *e)
 {
     struct cli_request *q = cli_get(call, "/v1/kubernetes/syncs");
@@ -96,7 +96,7 @@ static int status_add_heartbeat(struct cli_call *call, json_t *status, struct er
         json_object_get(status, "OutdatedReason") == NULL) {
         kube_set(status, "OutdatedReason", json_string(object_str(sync, "Reason")));
     }
-    return q->response.status == 404 ? 0 : rc;
+    return rc;
 }
 
 /* Replaces the session ID in Active by its host, and adds the other hosts. */

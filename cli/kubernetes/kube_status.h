@@ -27,8 +27,8 @@ int kube_status_processes(struct cli_call *call,
                           struct errmsg *e);
 
 /* Sets *@clusters to an array with the status of @cluster, or of all clusters if it is NULL.
- * Each status has the stored members, and Cluster, Active and Standby. Servers that record
- * heartbeats add LastHeartbeat, and OutdatedReason if they miss them. The call owns the array. */
+ * Each status has the stored members, and Cluster, Active and Standby. The servers add
+ * LastHeartbeat, and OutdatedReason if they miss heartbeats. The call owns the array. */
 int kube_status_read(struct cli_call *call,
                      const char *cluster,
                      json_t **clusters,

@@ -39,7 +39,6 @@ static const struct {
     {"unreachable", "is unreachable, and erases its files when it returns"},
     {"no-space", "needs free disk space for a second state file, and retries until it has it"},
     {"failed", "cannot erase its files and retries; see its log"},
-    {"unsupported", "runs a release that cannot erase files"},
 };
 
 static size_t count_servers(const json_t *erasure, const char *state)
@@ -91,15 +90,10 @@ static int report_incomplete(const json_t *erasure)
         const json_t *server = json_array_get(servers, i);
         const char *state = object_str(server, "State");
         for (size_t k = 0; k < sizeof explanations / sizeof explanations[0]; k++) {
-            if (strcmp(state, explanations[k].state) == 0 &&
-                (index != 0 || strcmp(state, "unsupported") == 0)) {
+            if (strcmp(state, explanations[k].state) == 0) {
                 (void)cli_error("Server %s %s.", object_str(server, "Name"), explanations[k].text);
             }
         }
-    }
-    if (index == 0) {
-        return cli_error(
-            "Upgrade all servers and finalize the upgrade, then run this command again.");
     }
     return cli_error(
         "Run this command again to confirm the erasure, or check GET /v1/x/erasure/%lld.", index);
@@ -107,11 +101,9 @@ static int report_incomplete(const json_t *erasure)
 
 static int finish_purge(struct cli_call *call, int64_t timeout_ns, const json_t *erasure)
 {
-    if (object_int(erasure, "Index") != 0) {
-        erasure = await_erasure(call, timeout_ns, erasure);
-        if (erasure == NULL) {
-            return 1;
-        }
+    erasure = await_erasure(call, timeout_ns, erasure);
+    if (erasure == NULL) {
+        return 1;
     }
     return object_bool(erasure, "Complete") ? 0 : report_incomplete(erasure);
 }
@@ -220,14 +212,12 @@ static bool list_keys(struct cli_call *call, struct purge_target *target, const 
     }
     target->keys = json_object_get(q->json, "Keys");
     target->can_recurse = object_bool(q->json, "CanRecurse");
-    if (target->keys == NULL) {
-        (void)cli_error("Error! Nothing was purged. Upgrade the server to use -recurse.");
-    } else if (!object_bool(q->json, "Complete")) {
+    if (!object_bool(q->json, "Complete")) {
         (void)cli_error("Error! Nothing was purged. %s has too many keys: use longer prefixes.",
                         prefix);
         return false;
     }
-    return target->keys != NULL;
+    return true;
 }
 
 /* Prints the result for one argument after the erasure, and returns the exit status. */

@@ -55,14 +55,13 @@ static void add_tree_entry(struct buf *out,
     if (form == KEYS_BASE64 && !key_reads_as(buf_slice(key), buf_slice(key))) {
         (void)cli_error(
             "Warning: exported a name that is not valid UTF-8 as %.*s. Its exact bytes are in "
-            "key_base64, which only Rollcall 0.3.0 and later imports",
+            "key_base64, which Consul does not import",
             SLICE_ARGS(slice_from(buf_slice(out), start)));
         buf_printf(out, ",\n\t\t\"key_base64\": \"%s\"", object_str(entry, "Key"));
     } else if (form == KEYS_REPLACED && strstr(object_str(entry, "Key"), "\uFFFD") != NULL) {
         (void)cli_error(
             "Warning: exported a name that is not valid UTF-8 as %s. If several names become "
-            "equal, an import keeps only one of these keys. The exact names need a server of "
-            "Rollcall 0.3.0 or later",
+            "equal, an import keeps only one of these keys. Consul does not return the exact names",
             object_str(entry, "Key"));
     }
     buf_printf(out, ",\n\t\t\"flags\": %llu,\n\t\t\"value\": \"%s\"\n\t}",
@@ -121,7 +120,7 @@ static int export_run(struct cli_call *call)
     if (q != NULL && q->response.has_base64_keys) {
         form = KEYS_BASE64;
     } else if (q != NULL && export_has_replacement(q)) {
-        form = KEYS_REPLACED; /* Consul and earlier releases ignore the parameter */
+        form = KEYS_REPLACED; /* Consul ignores the parameter */
     }
     if (q == NULL || cli_report_filtered(q, "keys") != 0) {
         return 1;
@@ -140,7 +139,7 @@ const struct cli_command cli_kv_export = {
     .help =
         "Prints all entries under the prefix as JSON, or all entries if no prefix is given. `kv "
         "import` reads this format, which is compatible with Consul's. Exporting the exact "
-        "bytes of a name that is not valid UTF-8 needs a current Rollcall server.",
+        "bytes of a name that is not valid UTF-8 needs a Rollcall server.",
     .example = "rollcall kv export app/ > app.json",
     .api = CLI_QUERY_API,
     .run = export_run,

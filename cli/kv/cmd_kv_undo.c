@@ -61,11 +61,9 @@ static struct cli_request *send_undo(struct cli_call *call,
 static void print_target(const json_t *response)
 {
     char time[TIMESTAMP_SIZE];
-    if (object_int(response, "To") > 0) { /* earlier releases do not return it */
-        (void)cli_error("Target: the state at %s (index %lld)",
-                        timestamp_format(object_str(response, "ToTime"), time),
-                        object_int(response, "To"));
-    }
+    (void)cli_error("Target: the state at %s (index %lld)",
+                    timestamp_format(object_str(response, "ToTime"), time),
+                    object_int(response, "To"));
 }
 
 static void add_key_changes(struct buf *out, const json_t *response, size_t max)

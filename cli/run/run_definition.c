@@ -147,7 +147,7 @@ static int run_validate(struct cli_call *call,
         return err_set(e, E_INVAL, "the ID can exceed %d bytes; set a shorter one with -id",
                        SERVICE_ID_MAX);
     }
-    /* Release 0.2.0 cannot deregister an ID with an invisible character. */
+    /* An operator could not type an ID with an invisible character. */
     for (size_t i = 0; i < service.id.len; i++) {
         if (!isprint((unsigned char)service.id.p[i])) {
             return err_set(e, E_INVAL, "the ID \"%.*s\" is not printable ASCII; set one with -id",

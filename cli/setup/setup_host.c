@@ -24,7 +24,7 @@ static const struct host_role {
     const char *unit;
     const char *config_dir;
     const char *data_dir;
-    const char *private_data_dir; /* of the units of release 0.2.0 */
+    const char *private_data_dir; /* with DynamicUser=; a start moves the data */
 } host_roles[] = {
     {"rollcall-agent", SETUP_AGENT_CONFIG_DIR, SETUP_AGENT_DATA_DIR,
      "/var/lib/private/rollcall-agent"},

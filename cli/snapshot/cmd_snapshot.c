@@ -114,9 +114,6 @@ int cli_snapshot_fetch(struct cli_call *call,
     cli_progress_end(&d.progress);
     if (rc == 0) {
         rc = snapshot_file_keep(d.file, meta, e);
-        if (rc == 0 && options->history && !cli_snapshot_has_history(path)) {
-            rc = err_set(e, E_UNSUPPORTED, SNAPSHOT_LACKS_HISTORY, path);
-        }
     } else {
         snapshot_file_drop(d.file);
         if (d.e.text[0] != '\0') {
@@ -437,8 +434,7 @@ static void add_revoked_tokens(struct buf *out, const json_t *report)
 static void print_undo_hint(const struct restore_values *v, const json_t *undo)
 {
     if (!json_is_object(undo)) {
-        (void)cli_error("The previous state was not saved%s, so this restore cannot be undone.",
-                        v->skip_save ? "" : " by this older server");
+        (void)cli_error("The previous state was not saved, so this restore cannot be undone.");
         return;
     }
     (void)cli_error(
@@ -456,8 +452,7 @@ static void print_undo_hint(const struct restore_values *v, const json_t *undo)
     }
 }
 
-/* Prints the result to standard output, and advice to standard error. An older server sends no
- * report. */
+/* Prints the result to standard output, and advice to standard error. */
 static int print_report(struct cli_call *call, const json_t *report)
 {
     const long long deregistered = object_int(report, "InstancesLeftDeregistered");
@@ -519,7 +514,7 @@ static bool restore_may_affect_services(struct cli_call *call)
 }
 
 /* Prints the changes of splits and previews before they are made. A failure is left to the restore
- * itself, which also works with a server that has no dry run. */
+ * itself. */
 static void restore_announce_changes(struct upload *u)
 {
     struct buf *text = cli_buf(u->call);
@@ -527,17 +522,6 @@ static void restore_announce_changes(struct upload *u)
     if (text->len > 0) {
         (void)cli_error("%.*s", (int)text->len - 1, cli_string(text));
     }
-}
-
-/* Returns true if the dry run @q has failed because the server does not know its path. Such a
- * server rejects a large body first, so the request is then repeated without one. */
-static bool restore_path_is_unknown(const struct cli_request *q)
-{
-    if (q->response.status != 413) {
-        return q->response.status == 404;
-    }
-    struct cli_request *empty = cli_request_like(q, "PUT");
-    return !cli_try(empty) && empty->response.status == 404;
 }
 
 /* Returns the exit status. */
@@ -552,10 +536,9 @@ static int restore_perform(struct upload *u)
         return cli_error("Error reading snapshot file: %s", strerror(u->sys));
     }
     if (q->rc != 0) {
-        const bool is_older = v->dry_run && v->undo == NULL && restore_path_is_unknown(q);
-        return cli_error(
-            "Error %s: %s%s", v->undo != NULL ? "undoing the restore" : "restoring snapshot",
-            q->error.text, is_older ? ". -dry-run needs a newer release of the servers." : "");
+        return cli_error("Error %s: %s",
+                         v->undo != NULL ? "undoing the restore" : "restoring snapshot",
+                         q->error.text);
     }
     return v->dry_run ? print_dry_run(u->call, cli_json(q)) : print_report(u->call, cli_json(q));
 }

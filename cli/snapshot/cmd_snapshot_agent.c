@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <sys/param.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/duration.h"
@@ -89,12 +88,9 @@ static int schedule_save(struct schedule *s, struct errmsg *e)
     struct archive_meta meta = {0};
     int rc = snapshot_schedule_begin(&file, e);
     rc = rc == 0 ? cli_snapshot_fetch(s->call, file.path, &s->options, &meta, e) : rc;
-    const bool lacks_history = rc == E_UNSUPPORTED && access(file.path, F_OK) == 0;
-    rc = rc == 0 || lacks_history ? snapshot_schedule_finish(&file, &meta, e) : rc;
+    rc = rc == 0 ? snapshot_schedule_finish(&file, &meta, e) : rc;
     const int64_t saved_ns = rc == 0 ? file.date_ns : 0;
-    if (rc == 0 && lacks_history) {
-        rc = err_set(e, E_UNSUPPORTED, SNAPSHOT_LACKS_HISTORY, file.path);
-    } else if (rc == 0) {
+    if (rc == 0) {
         log_info("snapshot", "Saved snapshot: path=%s index=%" PRIu64 " mb=%" PRIu64, file.path,
                  meta.index, meta.size >> 20);
     }

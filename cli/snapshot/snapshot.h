@@ -17,8 +17,7 @@ struct snapshot_options {
     bool quiet;   /* shows no progress */
 };
 
-#define CLI_HISTORY_HELP \
-    "Include the history. Only servers that support history can restore such a snapshot."
+#define CLI_HISTORY_HELP "Include the history."
 
 /* Returns the request for a snapshot, which streams the body to @transfer. */
 struct cli_request *cli_snapshot_request(struct cli_call *call,
@@ -36,11 +35,6 @@ int cli_snapshot_fetch(struct cli_call *call,
 /* Streams a snapshot to standard output and verifies it. After an error, the output is unusable.
  * Returns the exit status. */
 int cli_snapshot_print(struct cli_call *call, const struct snapshot_options *options);
-
-/* Returns true if the valid archive @path contains history. */
-bool cli_snapshot_has_history(const char *path);
-#define SNAPSHOT_LACKS_HISTORY \
-    "Saved without history, because the server's version does not support -history: %s"
 
 /* Opens the archive @path, or a seekable copy of standard input for "-". The caller closes it.
  * Returns NULL and sets errno after an error. */

@@ -10,7 +10,6 @@
 
 #include "cli/progress.h"
 #include "cli/snapshot/snapshot.h"
-#include "registry/snapshot/snapshot.h"
 
 /* Returns 0 or an errno. */
 static int copy_all(FILE *to, FILE *from)
@@ -63,33 +62,6 @@ FILE *cli_snapshot_open_seekable(const char *path)
     (void)fclose(f); /* only read from */
     errno = sys;
     return copy;
-}
-
-static int on_header(void *arg, const struct state_header *h, struct slice body)
-{
-    bool *has_history = arg;
-    (void)body;
-    *has_history = reg_snapshot_past(h) != 0;
-    return E_CANCELED; /* nothing else matters */
-}
-
-bool cli_snapshot_has_history(const char *path)
-{
-    bool has_history = false;
-    const struct state_visitor visitor = {on_header, state_pass_over.row, &has_history};
-    struct archive_reader *r = archive_reader_new(&visitor, UINT64_MAX);
-    FILE *f = fopen(path, "rbe");
-    char piece[4096];
-    size_t n = 0;
-    while (r != NULL && f != NULL && !feof(f) && !ferror(f) &&
-           (n = fread(piece, 1, sizeof piece, f)) > 0 &&
-           archive_reader_feed(r, slice_of(piece, n), NULL) == 0) {
-    }
-    if (f != NULL) {
-        (void)fclose(f); /* only read from */
-    }
-    archive_reader_free(r);
-    return has_history;
 }
 
 struct snapshot_output {

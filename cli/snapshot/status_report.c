@@ -1,5 +1,5 @@
 /* Sends PUT /v1/x/snapshot-agents/NAME. A report is repeated until the servers accept it, because a
- * lost success would raise an alert, and because old servers may be upgraded at any time. */
+ * lost success would raise an alert. */
 #include "cli/snapshot/status_report.h"
 
 #include <ctype.h>
@@ -64,9 +64,7 @@ static int status_report_upload(const struct status_report *report, struct errms
     q->body = slice_str(cli_string(body));
     q->client.stale = false;
     q->client.deadline_ms = clock_mono_ms() + TIMEOUT_MS;
-    const int rc = cli_perform(q, e);
-    return q->response.status == 404 ? err_set(e, rc, "the agent or server is older than 0.4.0")
-                                     : rc;
+    return cli_perform(q, e);
 }
 
 uint64_t status_report_send(struct status_report *report)

@@ -20,7 +20,7 @@ static enum ownership read_owner(const struct transition *t)
         return OWNERSHIP_OWN;
     }
     if (owner == OWNERSHIP_UNSTAMPED) {
-        /* An older library has replaced the instance. A present process keeps sending heartbeats,
+        /* Another client has replaced the instance. A present process keeps sending heartbeats,
          * because the change may also be an operator's. */
         const bool yields = s->phase == REGISTRATION_STANDBY || s->phase == REGISTRATION_LEAVING ||
                             (s->phase == REGISTRATION_DRAINING && !t->policy->is_supervised);
@@ -182,7 +182,7 @@ static void read_while_present(struct transition *t,
     }
 }
 
-/* Drains an instance that this process owns. Consul and older agents could replace an operator's
+/* Drains an instance that this process owns. Consul could replace an operator's
  * maintenance by the drain, so such an instance gets none. */
 static void read_own_while_draining(struct transition *t)
 {
@@ -202,8 +202,8 @@ static void read_own_while_draining(struct transition *t)
     transition_continue(t, listing->has_maintenance ? SEND_CONFIRM_DRAIN : SEND_BEGIN_DRAIN);
 }
 
-/* Returns true if a successor has inherited this process's drain. A 0.3.0 library would keep it.
- * `rollcall run` drains an instance without a stamp as its own. */
+/* Returns true if a successor has inherited this process's drain. A successor that uses another
+ * client would keep it. `rollcall run` drains an instance without a stamp as its own. */
 static bool read_shows_inherited_drain(const struct transition *t, enum ownership owner)
 {
     const struct registration_state *s = t->state;

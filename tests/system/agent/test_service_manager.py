@@ -1,6 +1,7 @@
 """Packaged defaults and the reload by signal, which the units and images use."""
 
 import shutil
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -83,6 +84,13 @@ def test_each_reload_by_signal_gets_the_result(server, tmp_path):
             results = [pool.submit(node.cli, *command) for _ in range(3)]
         assert [result.result().returncode for result in results] == [status] * 3
     assert "require a restart" in node.output(*command)
+
+
+def test_reload_sends_no_signal_to_another_program(server):
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as other:
+        result = server(start=False).cli("reload", f"-pid={other.pid}")
+    assert result.returncode == 1 and b"no running Rollcall agent" in result.stderr
+    assert other.returncode == 0
 
 
 @pytest.mark.parametrize("pid", ["", "0", "x"])
