@@ -135,9 +135,6 @@ const struct condition_row conditions[CONDITION_COUNT] = {
         "`rollcall routes split`."),
     ROW(SPLIT_UNMET, "split_unmet", WARNING, INSTANCES, 0, 30,
         "Repair the instances, or change or delete the split with `rollcall routes split`."),
-    ROW(SPLIT_IGNORED, "split_ignored", WARNING, NODE, 0, 30,
-        "Upgrade that agent to Rollcall 0.4.0 or later. Until then, stop the instances that must "
-        "receive no requests."),
     ROW(XDS_REJECTED, "xds_rejected", WARNING, OPERATOR, ON_AGENTS, 0,
         "That client keeps its previous instances. Check that it is running, and upgrade its gRPC "
         "library. `rollcall xds clients` at that agent shows its version."),

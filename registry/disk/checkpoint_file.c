@@ -93,7 +93,7 @@ static int checkpoint_decode(struct slice in, struct checkpoint *c)
         return E_CORRUPT;
     }
     const uint32_t version = rd_u32(&r);
-    c->required_version = version == FILE_VERSION_FIRST ? 0 : (uint8_t)version;
+    c->required_version = (uint8_t)version;
     if (!feature_reads_file(version)) {
         return E_UNSUPPORTED;
     }

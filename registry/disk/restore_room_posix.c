@@ -17,7 +17,6 @@
 
 enum {
     LOOK_SIZE = 64 * 1024,
-    OLD_RULES_COPIES = 3,
     PAST_COPIES = 8, /* an archive has whole what is stored as differences */
     MB = 1000000
 };
@@ -47,8 +46,7 @@ static uint64_t free_inside(struct reg *r)
 
 static uint64_t needed(struct reg *r, uint64_t bytes)
 {
-    uint64_t all = reg_feature_version(r) >= FEATURE_SHADOW_RESTORE ? bytes + bytes / 4
-                                                                    : bytes * OLD_RULES_COPIES;
+    uint64_t all = bytes + bytes / 4;
     uint64_t there = free_inside(r);
     return all > there ? all - there : 0;
 }

@@ -219,14 +219,6 @@ unsigned routes_settle_some(struct reg *r)
     return r->routes->pending.last > 0 ? settle(r) : 0;
 }
 
-void routes_unblock_sweep(struct reg *r)
-{
-    if (r->routes->sweep_waits) {
-        (void)settle(r); /* the caller has no limit */
-    }
-    r->routes->sweep_waits = false;
-}
-
 void routes_note_range_delete(struct reg *r)
 {
     r->routes->routes_buried = true;

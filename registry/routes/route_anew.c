@@ -186,7 +186,6 @@ unsigned routes_sweep(struct reg *r)
         return 0;
     }
     const unsigned n = anew_go_on(r, &a, &key, &more);
-    r->routes->sweep_waits = n == 0 && more;
     if (!more) {
         a.table++;
         a.at.len = 0;

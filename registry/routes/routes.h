@@ -31,8 +31,6 @@ void routes_settle(struct reg *r);
 /* The same while rows are swept, which concern one service after another: not the last one alone,
  * as the next row may be of it. Returns its cost (registry/gc/). */
 unsigned routes_settle_some(struct reg *r);
-/* Merges the pending services if the last routes_sweep() could not continue without that. */
-void routes_unblock_sweep(struct reg *r);
 /* Keys or instances that may have a say in routes are in a grave from now on. What they defined is
  * merged when they are swept; until then route.c shows no route of which nothing is left. */
 void routes_note_range_delete(struct reg *r);

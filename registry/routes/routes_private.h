@@ -11,7 +11,6 @@ struct routes_state {
     struct name_set pending; /* the services to merge at the end of the entry */
     uint32_t route_seq;      /* orders the tombstones that one entry creates */
     bool routes_buried;      /* a lazy delete in this entry affected routes */
-    bool sweep_waits;        /* the last routes_sweep() did nothing, because services are pending */
     struct route_publishers publishers;
     struct {
         pthread_mutex_t lock; /* the writer thread reads the other fields without it */

@@ -29,7 +29,6 @@ void routes_state_free(struct routes_state *s)
 void routes_begin_entry(struct reg *r)
 {
     r->routes->route_seq = 0;
-    r->routes->sweep_waits = false;
     routes_expire_copy(r->routes);
 }
 
