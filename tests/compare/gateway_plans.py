@@ -142,7 +142,7 @@ def random_requests(rng):
         layout = rng.choice(({}, {}, {"layout": "admin"}))
         body = {"node": {"metadata": {"rollcall": random_parameters(rng) | layout}}}
         body["resource_names"] = rng.choice(([], ["api@rollcall"], ["public"]))
-        body["version_info"] = rng.choice(("", "1-old")) if kind == "clusters" else ""
+        body["version_info"] = rng.choice(("", "1-a-ordered")) if kind == "clusters" else ""
         yield "POST", f"/v3/discovery:{kind}", body
     yield from (("GET", f"/v1/routes{tail}", None) for tail in ("", "/errors", "/conflicts"))
     for path in ("/", "/a", "/A/", "/a/1", "/a/admin%252Fx", "/a/b/x", "/a/x", "/shared", "/t/1"):
