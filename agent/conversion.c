@@ -6,6 +6,7 @@
 
 #include "agent/notify.h"
 #include "base/log/log.h"
+#include "raft/installing.h"
 #include "registry/convert/convert.h"
 #include "registry/convert/directory.h"
 #include "registry/machine/machine.h"
@@ -44,6 +45,11 @@ int conversion_inspect(const struct datadir *dir,
                        struct errmsg *e)
 {
     struct reg_convert_files files;
+    if (installing_is_noted(dir->raft)) {
+        return err_set(e, E_BUSY,
+                       "this server stopped during a state transfer, so its log may be incomplete. "
+                       "Choose another server, or let its earlier release complete the transfer");
+    }
     int rc = reg_convert_inspect(dir->state, &files, e);
     rc = rc == 0 ? recover_look(dir->raft, id, log, e) : rc;
     return rc == 0 ? log_conversion_count(dir->raft, id, files.raft_index, entries, e) : rc;
@@ -103,7 +109,8 @@ static int conversion_refuse(const struct datadir *dir, struct errmsg *e)
               dir->path);
     log_error("agent",
               "If the other servers already run a finalized or converted cluster, move raft/ and "
-              "state/ out of this data directory, and start again");
+              "state/ out of this data directory, and start again. The server then waits until one "
+              "with this release is the leader");
     return err_set(e, E_OUTDATED,
                    "the data in %s is older than Rollcall " FEATURE_FLOOR_RELEASE
                    ", and belongs to a cluster of several servers. It was not changed. The "

@@ -15,6 +15,7 @@
 
 #include "base/durable.h"
 #include "base/log/log.h"
+#include "base/text/text_file.h"
 #include "raft/log/file.h"
 #include "registry/disk/disk.h"
 
@@ -261,14 +262,15 @@ void datadir_close(struct datadir *d)
 static int read_id(const char *file, char out[UUID_LEN + 1], struct errmsg *e)
 {
     char text[256];
-    FILE *f = fopen(file, "re");
-    if (f == NULL) {
-        return errno == ENOENT ? E_NOTFOUND : datadir_fail(e, "read", file);
+    struct buf content = BUF_INIT;
+    const int rc = text_file_read(file, 64 * 1024, 0, &content, e);
+    (void)snprintf(text, sizeof text, "%.*s", SLICE_ARGS(buf_slice(&content))); /* an ID fits */
+    buf_fini(&content);
+    if (rc != 0 && rc != E_INVAL) {
+        err_prefix(e, "data directory: cannot read %s", file);
+        return rc;
     }
-    size_t n = fread(text, 1, sizeof text - 1, f);
-    (void)fclose(f); /* only read from */
-    text[n] = '\0';
-    text[strcspn(text, " \t\r\n")] = '\0';
+    text[rc == 0 ? strcspn(text, " \t\r\n") : 0] = '\0';
     if (!uuid_valid(slice_str(text))) {
         return err_set(e, E_INVAL,
                        "%s: not a UUID; restore this server's node ID in the file (the log in "

@@ -51,11 +51,11 @@ struct cluster_conn_error {
     struct errmsg why;       /* for the operator */
 };
 
-/* Each event may close the connection. */
 #define OLD_SERVER_HINT                                                                     \
     "the server's cluster is older than Rollcall " FEATURE_FLOOR_RELEASE "; install that " \
     "release on its servers, and finalize the upgrade"
 
+/* Each event may close the connection. */
 struct cluster_conn_events {
     /* Both sides are authenticated, and frames of up to AGENT_HELLO_MAX bytes may be sent. */
     void (*open)(void *owner);

@@ -15,11 +15,9 @@ enum {
     REFUSAL_TEXT_MAX = 400
 };
 
-#define NO_AGENTS_HINT                                                                           \
-    "it may be starting or stopping, or its version does not accept client agents; upgrade the " \
-    "servers first"
+#define NO_AGENTS_HINT "it may be starting or stopping"
 
-#define NO_WAN_HINT "upgrade it, and do not set ports.serf_wan to -1"
+#define NO_WAN_HINT "do not set its ports.serf_wan to -1"
 
 static unsigned dial_own_flags(const struct cluster_trust *trust)
 {

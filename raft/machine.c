@@ -40,7 +40,7 @@ void machine_steer_snapshots(struct machine *machine)
 void machine_trim(struct machine *machine, uint64_t first)
 {
     assert(first <= raft_last_applied(machine->options.raft));
-    machine->trim_to = first;
+    machine->trim_to = first > machine->trim_to ? first : machine->trim_to;
     machine_steer_snapshots(machine);
 }
 

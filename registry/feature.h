@@ -39,9 +39,6 @@ static inline bool feature_upgrade_is_pending(uint8_t active)
     return active != 0 && active < FEATURE_VERSION;
 }
 
-/* Ends the message of an operation that needs a higher feature version. */
-#define FEATURE_HINT "upgrade all servers, then run `rollcall operator upgrade finalize`"
-
 /* The file state/checkpoint of a server and the file local-state.bin of a client agent begin with
  * the feature version that a program needs for the data directory. This returns that number for a
  * cluster with @feature_version, which may be unknown. */

@@ -115,8 +115,8 @@ static void import_log_omissions(struct from_consul *import)
 
 /* Returns true if Consul's agent has run since this client agent stopped. The time alone would
  * mistake a new copy of the directory for that. The content alone would mistake a Consul agent that
- * was started next to this one, and could not open its ports. An empty marker, which an operator or
- * release 0.2.0 has created, allows no comparison of the content. */
+ * was started next to this one, and could not open its ports. An empty marker allows no
+ * comparison of the content. */
 static bool import_host_has_returned(const char *data_dir, const char *marker, int64_t modified_ns)
 {
     struct buf stored = BUF_INIT;

@@ -30,7 +30,7 @@ static const struct schema_field node_identity_schema[] = {
     SCHEMA_END,
 };
 
-/* Consul returns `name`. Clients of Rollcall 0.2.0 read `Name`. */
+/* Consul returns `name`, and the manual also shows `Name`. */
 static const struct schema_field variables_schema[] = {
     FIELD("Name", TEXT, item[1], 0),
     FIELD("name", TEXT, item[1], 0),

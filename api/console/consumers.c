@@ -266,7 +266,7 @@ static bool lacks_agent_lookups(const struct api_req *r, const struct demand_vie
     if (r->server->members != NULL) {
         r->server->members->count(r->server->members, &all, &failed);
     }
-    return (view->gaps & LOOKUP_GAP_OLD_AGENTS) != 0 || failed > 0;
+    return failed > 0;
 }
 
 void consumers_put_scope(struct api_req *r, struct json *j)

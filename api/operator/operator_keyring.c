@@ -197,7 +197,7 @@ static void keyring_on_remote(struct api_req *r, const struct reg_cluster_req *q
     if (q->code != 0) {
         *q->keyring = round->request;
     }
-    /* A list omits the datacenters that deny the token or have an older release. */
+    /* A list omits the datacenters that deny the token or have no keyring. */
     const bool is_omitted =
         round->request.op == REG_KEYRING_LIST && (q->code == E_DENIED || q->code == E_UNSUPPORTED);
     if (q->code != 0 && !is_omitted) {

@@ -153,7 +153,7 @@ static int add_template_file(struct cli_call *call, json_t *o, const char *key, 
 {
     struct buf *text = cli_buf(call);
     struct errmsg e = {""};
-    if (input_text_file(path, 0, text, &e) != 0) {
+    if (input_text_file(path, FILE_KEEP_INVALID_UTF8, text, &e) != 0) {
         return cli_error("%s", e.text);
     }
     const char *content = cli_string(text);

@@ -27,11 +27,13 @@ static const char convert_steps[] =
     "The conversion makes this server the only member of its cluster, and commits every entry in\n"
     "its log. Writes that this server never received are lost.\n"
     "\n"
-    "1. Stop all servers, and compare their last log entries with -dry-run.\n"
-    "2. Convert only the server with the highest term and, if the terms are equal, the highest\n"
-    "   index. Start it with this release.\n"
-    "3. On each other server, move raft/ and state/ out of the data directory. Start it with this\n"
-    "   release, so that it receives the converted state.\n"
+    "1. Stop all servers, and run this command with -dry-run on each. If any of them needs no\n"
+    "   conversion, convert none: start those, and apply step 3 to the others.\n"
+    "2. Convert only the server whose last log entry has the highest term and, if the terms are\n"
+    "   equal, the highest index. Start it with this release.\n"
+    "3. On each other server, move raft/ and state/ out of the data directory. Remove bootstrap,\n"
+    "   check that retry_join names the converted server, and start it with this release.\n"
+    "   Without an encrypt key, set allow_unauthenticated_peers on all servers meanwhile.\n"
     "4. Upgrade the client agents, and run `rollcall operator upgrade finalize`.\n";
 
 /* Returns 0 if the directory is current, E_OUTDATED, or an error. */
@@ -52,15 +54,18 @@ static int convert_server(struct cli_call *call,
     const struct convert_values *values = call->values;
     struct recover_state log;
     struct unapplied_entries entries;
-    int rc = convert_check(server, e);
-    if (rc == 0) {
-        buf_printf(&call->out, "The data in %s needs no conversion.\n", server->dir.path);
-    }
-    if (rc != E_OUTDATED ||
-        (rc = conversion_inspect(&server->dir, server->id, &log, &entries, e)) != 0) {
+    const int status = convert_check(server, e);
+    int rc = status == 0 || status == E_OUTDATED
+                 ? conversion_inspect(&server->dir, server->id, &log, &entries, e)
+                 : status;
+    if (rc != 0) {
         return rc;
     }
     stopped_server_describe(&call->out, server, &log);
+    if (status == 0) {
+        buf_add_str(&call->out, "\nThis data needs no conversion. Convert no other server of its cluster.\n");
+        return 0;
+    }
     buf_printf(&call->out, "Unapplied        %" PRIu64 " entries\n%s", entries.count,
                convert_steps);
     if (values->is_dry_run) {

@@ -169,7 +169,7 @@ static bool renewal_add_trusted_file(struct renewal *r, const char *path)
     const size_t mark = cli_mark(r->call);
     const struct pem_file *file = pem_file_read(r->call, path, &e);
     const bool ok = file != NULL ? renewal_parse(r, file, r->trusted)
-                                 : errno == ENOENT || errno == EINVAL ||
+                                 : errno == ENOENT || errno == EINVAL || errno == EILSEQ ||
                                        cli_fail("Error checking for a CRL: %s", e.text);
     cli_release(r->call, mark);
     return ok;

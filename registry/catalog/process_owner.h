@@ -10,8 +10,8 @@
 
 enum { REG_OWNER_STAMP_MAX = 63 }; /* bytes */
 
-/* Returns the stamp of the process that confirms @service, or an empty slice if none does. The
- * stamps of release 0.3.0 have two parts, and their processes send no confirmations. A definition
+/* Returns the stamp of the process that confirms @service, or an empty slice if none does. A
+ * stored stamp can have only two parts, and its process sends no confirmations. A definition
  * in a file or in the catalog can only have a copy of a stamp. */
 static inline struct slice reg_confirming_owner(const struct reg_service *service)
 {

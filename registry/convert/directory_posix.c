@@ -38,10 +38,27 @@ static int directory_copy_entry(const FTSENT *entry, const char *to)
     return rc == 0 ? 0 : -1;
 }
 
+/* A link or a mount point would leave the original where no purge and no recovery finds it. */
+static int directory_check_movable(const char *data, const char *path, struct errmsg *e)
+{
+    struct stat parent;
+    struct stat child;
+    if (stat(data, &parent) != 0 || lstat(path, &child) != 0) {
+        return file_fail(e, "read", path);
+    }
+    return S_ISDIR(child.st_mode) && child.st_dev == parent.st_dev
+               ? 0
+               : err_set(e, E_INVAL,
+                         "\"%s\" is a link or a mount point. Make it a plain directory for the "
+                         "conversion, and move it back afterwards",
+                         path);
+}
+
 static int directory_copy_tree(const char *data, const char *name, const char *to, struct errmsg *e)
 {
     char from[FILE_PATH_SIZE];
     int rc = file_join(from, data, name, e);
+    rc = rc == 0 ? directory_check_movable(data, from, e) : rc;
     FTS *tree = rc == 0 ? fts_open((char *[]){from, NULL}, FTS_LOGICAL, NULL) : NULL;
     if (tree == NULL) {
         return rc != 0 ? rc : file_fail(e, "list", from);

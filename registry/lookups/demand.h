@@ -88,8 +88,7 @@ void demand_add_address(struct buf *b, const unsigned char address[DEMAND_ADDRES
 
 /* Why the statistics of a server lack lookups. */
 enum lookup_gap {
-    LOOKUP_GAP_TRUNCATED = 1, /* a report or a table has reached its limit */
-    LOOKUP_GAP_OLD_AGENTS = 2 /* a connected client agent sends no reports */
+    LOOKUP_GAP_TRUNCATED = 1 /* a report or a table has reached its limit */
 };
 
 /* Another server in a merge. */

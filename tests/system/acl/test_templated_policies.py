@@ -1,4 +1,4 @@
-"""Templated policies have the spellings that Consul's clients and those of release 0.2.0 read."""
+"""Templated policies have the spellings of Consul and of the manual."""
 
 import pytest
 

@@ -70,10 +70,14 @@ def test_interrupted_conversion_loses_nothing(disk_path, server, calls, fault):
     for call, status in each_interruption(node, WRITES[calls], fault):
         assert status != 0 or fault != "signal=KILL", call
         assert_original_is_kept(node, before, call)
-        node.start()
-        assert_whole(servers, responses)
-        node.kill()
-        assert_original_is_kept(node, before, call)
+        if (node.data_dir / ORIGINAL / "raft").exists():
+            node.start()
+            assert_whole(servers, responses)
+            node.kill()
+            assert_original_is_kept(node, before, call)
+        else:
+            assert "Unapplied" in convert(node, "-dry-run"), call
+            assert digests(node.data_dir) == before, call
 
 
 def test_purge_deletes_the_original(disk_path, server):
@@ -97,11 +101,22 @@ def test_second_conversion_does_not_overwrite_the_original(disk_path, server):
 
 
 def test_incomplete_log_is_refused(disk_path, server):
-    servers, directory, _ = create_servers(server, RELEASE, "cluster-killed", disk_path / "lost")
+    servers, _, _ = create_servers(server, RELEASE, "cluster-stopped", disk_path / "lost")
     node = servers[2]
-    shutil.copy(directory / "s1/state/applied", node.data_dir / "state/applied")
+    shutil.rmtree(node.data_dir / "state")
+    shutil.copytree(servers[0].data_dir / "state", node.data_dir / "state")
     before = digests(node.data_dir)
     assert "lacks entries" in convert(node, "-yes", status=1)
+    assert digests(node.data_dir) == before
+
+
+@pytest.mark.parametrize("name", ["raft", "state"])
+def test_linked_directory_is_refused(disk_path, server, name):
+    (node,), _, _ = create_servers(server, RELEASE, "single-stopped", disk_path / name)
+    (node.data_dir / name).rename(node.data_dir / "elsewhere")
+    (node.data_dir / name).symlink_to("elsewhere")
+    before = digests(node.data_dir)
+    assert "is a link or a mount point" in convert(node, "-yes", status=1)
     assert digests(node.data_dir) == before
 
 

@@ -80,13 +80,15 @@ def test_empty_server_waits_for_an_upgraded_leader(disk_path, server, binary, pr
     empty.stop()
     move_data_away(empty)
     start_with(empty, binary)
-    empty.wait_logged("Rejected", "then upgrade the leader")
+    empty.wait_logged("Rejected", "transfer the leadership")
+    until("the condition", lambda: "transfer the leadership" in leader.cli("status").stdout.decode())
     empty.wait_listening()
-    until("the condition", lambda: "upgrade the leader" in empty.cli("status").stdout.decode())
     assert empty.request("GET", "/v1/kv/app/public/color?stale").status != 200
 
-    for node in (follower, leader):
-        releases.switch(node, binary)
+    releases.switch(follower, binary)
+    follower.wait_logged("Stored a snapshot")
+    follower_id = follower.get("/v1/agent/self")["Config"]["NodeID"]
+    leader.output("operator", "raft", "transfer-leader", f"-id={follower_id}")
     empty.wait_logged("State transfer complete")
     empty.wait_ready()
     assert_current(servers, responses)

@@ -97,7 +97,7 @@ static inline void catalog_add_node(const struct host *host)
     assert_int_equal(catalog_apply(host->catalog, &command).status, 0);
 }
 
-/* Removes a service, or the node if @id is NULL. It leaves no mark, like an older server. */
+/* Removes a service, or the node if @id is NULL. It leaves no mark. */
 static inline void catalog_remove(struct catalog *catalog, const char *node, const char *id)
 {
     struct buf command = BUF_INIT;

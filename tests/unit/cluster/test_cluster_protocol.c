@@ -87,10 +87,10 @@ static void the_messages_of_an_agent_survive_encoding(void **state)
     for (size_t cut = 0; cut < before_flags; cut++) {
         assert_int_equal(agent_hello_decode(slice_of(payload.p, cut), &decoded), E_PROTO);
     }
-    /* An older agent sends no flags and no release. */
+    /* An agent below the floor sends less, and must get a refusal with that reason. */
     assert_int_equal(agent_hello_decode(slice_of(payload.p, before_flags), &decoded), 0);
     assert_int_equal(decoded.flags, 0);
-    assert_true(slice_is(decoded.release, "0.1.0"));
+    assert_int_equal(decoded.release.len, 0);
     assert_int_equal(agent_hello_decode(slice_of(payload.p, before_secret), &decoded), 0);
     assert_int_equal(decoded.secret.len, 0);
     assert_round_trip(&payload, recode_hello);

@@ -44,7 +44,7 @@ def finalization(run):
 
 
 def first_grpc_client(run):
-    """The previous release has no xDS, so this follows the finalization."""
+    """Enable xDS on the upgraded servers."""
     for node in run.site.primary.servers:
         settings = json.dumps({"ports": {"xds": XDS_PORT}})
         (run.site.machines[node].config_dir / "xds.json").write_text(settings)
