@@ -51,8 +51,9 @@ struct cluster_conn_error {
     struct errmsg why;       /* for the operator */
 };
 
-#define OLD_SERVER_HINT                                                                     \
-    "the server's cluster is older than Rollcall " FEATURE_FLOOR_RELEASE "; install that " \
+#define OLD_SERVER_HINT                                                  \
+    "the server's cluster is older than Rollcall " FEATURE_FLOOR_RELEASE \
+    "; install that "                                                    \
     "release on its servers, and finalize the upgrade"
 
 /* Each event may close the connection. */

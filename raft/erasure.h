@@ -21,11 +21,11 @@ struct erasure {
     uint64_t job_index; /* the registry index of the purge that the job erases */
 
     /* Private. */
-    uint64_t log_index;   /* purges up to this registry index are erased from the log */
-    uint64_t boundary;    /* the log must be trimmed to start at this entry; 0: no trim is due */
+    uint64_t log_index; /* purges up to this registry index are erased from the log */
+    uint64_t boundary;  /* the log must be trimmed to start at this entry; 0: no trim is due */
     bool trim_requested;
-    uint64_t retry_ms; /* the earliest time of the next job */
-    bool no_space;     /* the disk has no space for a new segment */
+    uint64_t retry_ms;   /* the earliest time of the next job */
+    bool no_space;       /* the disk has no space for a new segment */
     uint64_t seen_index; /* the newest purge that the compactor was woken for */
     struct reg_erasure_status status;
     struct list waiters; /* struct reg_cluster_req, oldest first */

@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/durable.h"
 #include "base/log/log.h"
+#include "base/text/text_file.h"
 #include "base/rand.h"
 #include "registry/acl/acl_alias.h"
 #include "registry/acl/acl_book.h"
@@ -95,22 +96,21 @@ static uint64_t acl_setup_reset(void *arg, bool used)
         (void)unlink(s->reset); /* it may be gone: then it is as it should be */
         return 0;
     }
-    FILE *f = fopen(s->reset, "re");
-    const bool has_index = f != NULL && fscanf(f, "%llu", &index) == 1;
-    const int error = errno;
+    struct buf text = BUF_INIT;
+    struct errmsg e;
     struct stat link;
-    if (f == NULL ? error != ENOENT || lstat(s->reset, &link) == 0 : ferror(f) != 0) {
+    const int rc = text_file_read(s->reset, 4096, FILE_NO_WAIT, &text, &e);
+    buf_add_char(&text, '\0');
+    if (rc != 0 && (rc != E_NOTFOUND || lstat(s->reset, &link) == 0)) {
         log_error("acl",
                   "Cannot read the ACL bootstrap reset file. Make it a file that the server's user "
                   "can read, and bootstrap again: path=%s error=\"%s\"",
-                  s->reset, strerror(error));
-    } else if (f != NULL && !has_index) {
+                  s->reset, e.text);
+    } else if (rc == 0 && (!buf_ok(&text) || sscanf(text.p, "%llu", &index) != 1)) {
         log_warn("acl", "The ACL bootstrap reset file does not contain an index: path=%s",
                  s->reset);
     }
-    if (f != NULL) {
-        (void)fclose(f); /* nothing was written */
-    }
+    buf_fini(&text);
     return index;
 }
 

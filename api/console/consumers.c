@@ -259,7 +259,7 @@ static unsigned put_server_names(struct api_req *r, struct json *j, const char *
 
 /* Returns true if a client agent may serve lookups that no server counts. A failed agent can be
  * running behind a partition. */
-static bool lacks_agent_lookups(const struct api_req *r, const struct demand_view *view)
+static bool lacks_agent_lookups(const struct api_req *r)
 {
     uint32_t all = 0;
     uint32_t failed = 0;
@@ -281,7 +281,7 @@ void dependencies_put_scope(struct api_req *r, struct json *j, struct slice serv
     (void)put_server_names(r, j, "Servers", true);
     const unsigned missing = put_server_names(r, j, "Missing", false);
     const bool truncated = view != NULL && (view->gaps & LOOKUP_GAP_TRUNCATED) != 0;
-    const bool lacks_agents = view != NULL && lacks_agent_lookups(r, view);
+    const bool lacks_agents = view != NULL && lacks_agent_lookups(r);
     const bool has_unidentified = service.len > 0 && unidentified_put(r, j, service) > 0;
     json_emit(j, "AgentsMissing:?,Complete:?,Truncated:?,Updated:?}", J_BOOL(lacks_agents),
               J_BOOL(view != NULL && view->merged && missing == 0 && !truncated && !lacks_agents &&

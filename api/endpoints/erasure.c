@@ -6,9 +6,9 @@
 #include "registry/cluster.h"
 
 static const char *const state_names[] = {
-    [REG_ERASURE_RUNNING] = "running",
-    [REG_ERASURE_NO_SPACE] = "no-space",       [REG_ERASURE_FAILED] = "failed",
-    [REG_ERASURE_UNREACHABLE] = "unreachable", [REG_ERASURE_COMPLETE] = "complete",
+    [REG_ERASURE_RUNNING] = "running",   [REG_ERASURE_NO_SPACE] = "no-space",
+    [REG_ERASURE_FAILED] = "failed",     [REG_ERASURE_UNREACHABLE] = "unreachable",
+    [REG_ERASURE_COMPLETE] = "complete",
 };
 
 static const struct reg_cluster_view *load_view(struct api_req *r)

@@ -140,8 +140,9 @@ void operator_upgrade_get(struct api_req *r)
               J(newest), J_BOOL(active == newest));
     json_put_bool(&j, "RollbackPossible", can_roll_back);
     json_put_optional_str(&j, "RollbackBlockedBy", slice_str(obstacle.text));
-    json_put_optional_str(&j, "RollbackTo",
-                          slice_str(can_roll_back && active == FEATURE_FLOOR ? FEATURE_FLOOR_RELEASE : ""));
+    json_put_optional_str(
+        &j, "RollbackTo",
+        slice_str(can_roll_back && active == FEATURE_FLOOR ? FEATURE_FLOOR_RELEASE : ""));
     json_put_bool(&j, "KnownLeader", view->leader_id != 0);
     json_put_cstr(&j, "BlockedBy", active == newest ? "" : view->not_finalizable);
     if (is_pending && view->finalize_wait_s == REG_FINALIZE_NEVER) {

@@ -63,7 +63,8 @@ static int convert_server(struct cli_call *call,
     }
     stopped_server_describe(&call->out, server, &log);
     if (status == 0) {
-        buf_add_str(&call->out, "\nThis data needs no conversion. Convert no other server of its cluster.\n");
+        buf_add_str(&call->out,
+                    "\nThis data needs no conversion. Convert no other server of its cluster.\n");
         return 0;
     }
     buf_printf(&call->out, "Unapplied        %" PRIu64 " entries\n%s", entries.count,

@@ -92,7 +92,8 @@ enum local_action local_diff_entry(const struct local_entry *entry, const struct
         return unwanted ? LOCAL_DEREGISTER : LOCAL_NONE;
     }
     if (entry->remote.len == 0) {
-        return local_diff_is_marked(entry, view, REG_MARK_DEREGISTERED) ? LOCAL_FORGET : LOCAL_REGISTER;
+        return local_diff_is_marked(entry, view, REG_MARK_DEREGISTERED) ? LOCAL_FORGET
+                                                                        : LOCAL_REGISTER;
     }
     const enum local_action action =
         entry->key.kind == LOCAL_SERVICE ? diff_service(entry) : diff_check(entry);

@@ -313,9 +313,9 @@ static void exchange_encode(struct local_node *node,
         exchange_encode_service(node, entry, out);
     } else if (entry->key.kind == LOCAL_SERVICE) {
         reg_command_deregister(
-            out, &(struct reg_deregister){.node = name,
-                                          .service_id = id,
-                                          .only_drain = exchange_saves_maintenance(entry)});
+            out,
+            &(struct reg_deregister){
+                .node = name, .service_id = id, .only_drain = exchange_saves_maintenance(entry)});
     } else if (action == LOCAL_DEREGISTER) {
         reg_command_deregister(
             out, &(struct reg_deregister){

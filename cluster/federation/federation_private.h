@@ -31,15 +31,15 @@ struct acl_replicator {
     enum replicator_state state;
     uv_timer_t timer;
     struct reg_sub watch; /* for a restore */
-    bool awaits_link;    /* the pause ends when the primary is reachable */
-    bool is_touched;     /* by the watch */
-    bool is_due;         /* the pause or the wait has ended */
-    uint64_t term;       /* in which this server is the leader and replicates, or 0 */
-    uint64_t generation; /* of the primary's server that has the request */
+    bool awaits_link;     /* the pause ends when the primary is reachable */
+    bool is_touched;      /* by the watch */
+    bool is_due;          /* the pause or the wait has ended */
+    uint64_t term;        /* in which this server is the leader and replicates, or 0 */
+    uint64_t generation;  /* of the primary's server that has the request */
     uint64_t call_id;
-    int64_t now_ns;                /* of the request */
-    uint64_t local_index;          /* likewise */
-    bool may_wait;                 /* the last round left no difference */
+    int64_t now_ns;       /* of the request */
+    uint64_t local_index; /* likewise */
+    bool may_wait;        /* the last round left no difference */
     uint64_t scan_ms;
     unsigned char token_hash[REG_ACL_HASH]; /* of the request's token */
     struct acl_diff_plan plan;              /* of the last response */

@@ -21,7 +21,8 @@ int federation_read_hello(const struct federation *federation,
     const struct reg_wan_server *self = &federation->directory.self.server;
     const int rc = wan_hello_decode(payload, out);
     if (rc != 0) {
-        return err_set(e, rc, rc == E_OUTDATED ? OLD_SERVER_HINT : "the server's HELLO is malformed");
+        return err_set(e, rc,
+                       rc == E_OUTDATED ? OLD_SERVER_HINT : "the server's HELLO is malformed");
     }
     if (strcmp(out->server.datacenter, self->datacenter) == 0 &&
         strcmp(out->server.node_id, self->node_id) == 0) {

@@ -248,9 +248,10 @@ static int inbound_take_call(struct inbound *inbound, struct slice payload)
     if (call.kind == AGENT_CALL_KEYRING) {
         return keyring_tasks_add(inbound->federation, inbound->conn, &call);
     }
-    return wan_respond(inbound->conn, &(struct agent_response){
-                                          call.id, E_UNSUPPORTED,
-                                          SLICE_LIT("the other datacenter does not know this call")});
+    return wan_respond(
+        inbound->conn,
+        &(struct agent_response){call.id, E_UNSUPPORTED,
+                                 SLICE_LIT("the other datacenter does not know this call")});
 }
 
 /* Unknown frames are ignored, so that a later version can add some. */

@@ -439,9 +439,9 @@ static void agent_conn_close_list(struct list *agents)
     while (!list_empty(agents)) {
         struct agent_conn *agent = container_of(agents->next, struct agent_conn, link);
         if (agent->state != CONN_DETACHING) {
-            agent_conn_send_refusal(agent,
-                                    (struct agent_refusal){.reason = AGENT_REFUSED_BUSY,
-                                                           .text = SLICE_LIT("the server is stopping")});
+            agent_conn_send_refusal(
+                agent, (struct agent_refusal){.reason = AGENT_REFUSED_BUSY,
+                                              .text = SLICE_LIT("the server is stopping")});
         }
         agent_conn_close(agent, MEMBER_SERVER_STOPPING);
     }

@@ -136,7 +136,8 @@ bool upgrade_admits(struct repl *repl, const struct raft_message *message)
     if (upgrade_is_below_floor(repl, message)) {
         vetting_refuse(repl, message->server_id,
                        "its data is older than Rollcall " FEATURE_FLOOR_RELEASE
-                       "; finalize the upgrade to that release, then transfer the leadership to an upgraded server");
+                       "; finalize the upgrade to that release, then transfer the leadership to an "
+                       "upgraded server");
         return false;
     }
     const struct raft_append_entries *append = &message->append_entries;

@@ -84,8 +84,7 @@ int lookup_report_decode(struct slice report, struct buf *rows, uint8_t *gaps)
     const size_t start = rows->len;
     struct rd in = rd_of(report);
     const uint8_t flag = rd_u8(&in);
-    bool valid = rd_ok(&in) && flag <= LOOKUP_GAP_TRUNCATED &&
-                 report.len <= LOOKUP_REPORT_MAX;
+    bool valid = rd_ok(&in) && flag <= LOOKUP_GAP_TRUNCATED && report.len <= LOOKUP_REPORT_MAX;
     while (valid && rd_left(&in) > 0) {
         struct demand_row row = {.subject = 0};
         valid = decode_row(&in, &row);

@@ -218,7 +218,8 @@ static void attempt_welcomed(struct attempt *attempt, const struct agent_welcome
 static void attempt_on_welcome(struct attempt *attempt, const struct agent_welcome *welcome)
 {
     if (welcome->status.feature_version < FEATURE_FLOOR) {
-        attempt_fail(attempt, (struct dial_failure){.status = E_UNSUPPORTED, .why = OLD_SERVER_HINT}, 0);
+        attempt_fail(attempt,
+                     (struct dial_failure){.status = E_UNSUPPORTED, .why = OLD_SERVER_HINT}, 0);
     } else {
         attempt_welcomed(attempt, welcome);
     }

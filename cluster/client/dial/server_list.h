@@ -51,8 +51,7 @@ struct known_server {
 struct server_list {
     const char *node_id;               /* of the agent; borrowed */
     uint8_t cluster[AGENT_CLUSTER_ID]; /* that the agent belongs to; zeros: none yet */
-    bool
-        is_pinned; /* the agent has joined @cluster, so its ID is saved and HELLO demands it */
+    bool is_pinned; /* the agent has joined @cluster, so its ID is saved and HELLO demands it */
     bool retry_join_changed; /* since the agent was last welcomed */
     VECTOR(struct known_server) all;
 };

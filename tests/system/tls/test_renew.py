@@ -298,6 +298,7 @@ def test_revoked_certificate_is_refused(ca, tmp_path, place):
     ca.revoke(ca.cert)
     (tmp_path / "cas").mkdir()
     shutil.copy(ca.trusted, tmp_path / "cas")
+    (tmp_path / "cas/.DS_Store").write_bytes(b"\0\0\0\1Bud1")
     if place == "-ca":
         flag = f"-ca={ca.trusted}"
     else:
