@@ -222,16 +222,12 @@ bool acl_diff_respond(struct reg_reader *reader,
     }
     buf_put_bytes(out, buf_slice(&pairs));
     buf_put_bytes(out, buf_slice(&objects));
+    buf_put_u64(out, (uint64_t)acl_ancestry(reader));
+    buf_put_u8(out, acl_is_new(reader));
     out->failed = out->failed || !buf_ok(&pairs) || !buf_ok(&objects);
     buf_fini(&pairs);
     buf_fini(&objects);
     return differs;
-}
-
-void acl_diff_put_ancestry(struct reg_reader *reader, struct buf *out)
-{
-    buf_put_u64(out, (uint64_t)acl_ancestry(reader));
-    buf_put_u8(out, acl_is_new(reader));
 }
 
 /* ---- on the secondary ---- */

@@ -34,8 +34,6 @@ void acl_diff_digest(struct reg_reader *reader, int64_t now_ns, uint64_t out[ACL
 bool acl_diff_respond(struct reg_reader *reader,
                       const struct acl_diff_request *request,
                       struct buf *out);
-/* Appends the end of a response. */
-void acl_diff_put_ancestry(struct reg_reader *reader, struct buf *out);
 
 /* The work that follows from a response. */
 struct acl_diff_plan {

@@ -119,7 +119,6 @@ static void source_compare(struct acl_source *source)
     }
     reg_read_begin(reader);
     const bool differs = acl_diff_respond(reader, &source->request, &body);
-    acl_diff_put_ancestry(reader, &body);
     reg_read_end(reader);
     if (!buf_ok(&body)) {
         source_send(source, E_NOMEM, slice_str(err_text(E_NOMEM)));

@@ -299,7 +299,7 @@ static int receive(struct stream_fetch *f,
         rc = go_on(f, file, payload);
         type = FRAME_DATA;
     } else if (rc == 0 && type == FRAME_DATA) {
-        rc = E_PROTO;
+        rc = keep(f, file, payload);
     }
     while (rc == 0 && type == FRAME_DATA) { /* STREAM_SIZE_MAX ends it */
         progress_log(&progress, "raft", "Receiving the state from another server", file->size, 0);

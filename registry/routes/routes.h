@@ -39,7 +39,7 @@ void routes_note_range_delete(struct reg *r);
  * for a file that has none yet. */
 void routes_rebuild(struct reg *r);
 void routes_ensure(struct tables *t);
-/* Lets later entries merge the routes of every service again. Unchanged routes keep their indexes. */
+/* Lets later entries merge the routes of every service again. Unchanged ones keep their indexes. */
 void routes_merge_all_later(struct reg *r);
 /* What of that was left for later: some of it; returns how many rows were looked at, 0: there is
  * nothing. The second: it need not be done any more. */

@@ -12,12 +12,14 @@ class SlowLink:
     """A context manager that relays from a server's advertise_addr to its server port.
 
     Set bytes_per_s["upload"] or bytes_per_s["download"] to limit each connection. The proxy
-    acknowledges and discards all data of a connection whose source port is in dropped_ports.
+    acknowledges and discards all data of a connection whose source port is in dropped_ports. It
+    calls on_data() with each piece before it relays that piece.
     """
 
     def __init__(self, server):
         self.bytes_per_s = {}
         self.dropped_ports = set()
+        self.on_data = lambda _: None
         self.target = (server.host, server.server_port)
         host = server.config["advertise_addr"]
         self.address = f"{host}:{server.server_port}"
@@ -46,6 +48,7 @@ class SlowLink:
             while source.recv(1, socket.MSG_PEEK):
                 rate = self.bytes_per_s.get(direction)
                 data = source.recv(rate // STEPS_PER_S if rate else 65536)
+                self.on_data(data)
                 if port not in self.dropped_ports:
                     sink.sendall(data)
                 if rate:

@@ -3,13 +3,15 @@
 import contextlib
 import re
 import signal
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.support.harness import until
+from tests.support.harness import TIMEOUT_S, until
 from tests.support.mounts import enter_mount_namespace, tmpfs
+from tests.support.slow_link import SlowLink
 
 READ_NODES = 'node_prefix "" { policy = "read" }\n'
 READ_WEB = 'service "web" { policy = "read" }\n'
@@ -364,22 +366,42 @@ def test_blocking_query_sees_an_adopted_change(server, client_agent):
             assert len(indexes) == 1
 
 
-def test_later_change_never_gets_an_index_that_the_agent_has_shown(server, client_agent):
+@pytest.fixture
+def relayed(server):
+    node = server(config={"advertise_addr": "127.0.0.2"})
+    with SlowLink(node) as link:
+        yield node, link
+
+
+def test_later_change_never_gets_an_index_that_the_agent_has_shown(relayed, client_agent):
     """A restart would otherwise show the same index for two states."""
-    node = server()
-    agent = client_agent(node)
+    node, link = relayed
+    agent = client_agent(node, config={"retry_join": [link.address]})
     agent.put("/v1/agent/service/register", {"Name": "web"})
     until("the instance", lambda: node.get(WEB) and agent.get(WEB))
 
     def index(source, path=WEB):
         return int(source.request("GET", path).headers["X-Consul-Index"])
 
-    node.put("/v1/catalog/deregister", {"Node": agent.name, "ServiceID": "web"})
+    is_in_flight, may_continue = threading.Event(), threading.Event()
+
+    def hold_the_call(data):
+        if b"call-in-flight" in data:
+            is_in_flight.set()
+            may_continue.wait(TIMEOUT_S)
+
+    # The agent adopts a change only after the response to its call, and so after the update.
+    link.on_data = hold_the_call
+    agent.put("/v1/agent/check/register", {"Name": "call-in-flight", "TTL": "10m"})
+    assert is_in_flight.wait(TIMEOUT_S)
+    node.put("/v1/x/deregister", {"Node": agent.name, "Service": "web"})
+    until("the update", lambda: index(agent, f"{WEB}?stale") == index(node))
+    may_continue.set()
     until("an index of the agent's own", lambda: index(agent) > index(node))
     shown = index(agent)
-    # The timeout ends before a periodic write can use the index.
-    until("its reservation", lambda: index(node, "/v1/snapshot") >= shown, timeout_s=30)
-    assert node.get(f"/v1/health/node/{agent.name}")[0]["CheckID"] == "serfHealth"
+    # The held call takes one index. The timeout ends before a periodic write takes another.
+    until("its reservation", lambda: index(node, "/v1/snapshot") > shown, timeout_s=30)
+    assert "serfHealth" in [check["CheckID"] for check in node.get(f"/v1/health/node/{agent.name}")]
     agent.kill()
     (agent.data_dir / "local-state.bin").unlink()  # it may not have saved the removal yet
     register(node, "other")

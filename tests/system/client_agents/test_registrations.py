@@ -135,7 +135,7 @@ def test_reload_applies_files_and_undoes_a_remote_deregistration(leader, agent):
     wait_synced(agent)
     assert set(services(leader, agent)) == {"a", "b"} and "disk" in checks(leader, agent)
 
-    leader.put("/v1/catalog/deregister", {"Node": agent.name, "ServiceID": "a"})
+    leader.put("/v1/x/deregister", {"Node": agent.name, "Service": "a"})
     until("the removal", lambda: set(agent.get("/v1/agent/services")) == {"b"})
     agent.config["services"].pop()
     agent.config["check"] = None

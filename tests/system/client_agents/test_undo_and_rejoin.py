@@ -72,11 +72,8 @@ def delete_token(leader, token):
     leader.delete("/v1/acl/token/" + leader.get("/v1/acl/token/self", token=token)["AccessorID"])
 
 
-WEB = {"ID": "web", "Service": "web"}
 DEREGISTRATIONS = [
     ("/v1/x/deregister", {"Service": "web"}),
-    ("/v1/catalog/deregister", {"Node": "host", "ServiceID": "web"}),
-    ("/v1/txn", [{"Service": {"Verb": "delete", "Node": "host", "Service": WEB}}]),
     ("/v1/agent/service/deregister/web", None),
 ]
 

@@ -304,8 +304,8 @@ static void other_listeners_get_an_explanation(void **state)
         const char *error;
         unsigned retry_after_ms;
     } rows[] = {
-        {"", "does not accept client agents", 0},
-        {"RLCF....", "does not accept client agents", 0},
+        {"", "starting or stopping", 0},
+        {"RLCF....", "is older than Rollcall", 0},
         {"HTTP/1.1 400 Bad Request", "this address is not a server", 0},
         {"RLCV....", "upgrade the servers first", 0},
         {"RLCW....", "busy", 60000},

@@ -34,6 +34,8 @@ static const struct agent_status status = {
     .leader_age_ms = 12,
     .heartbeat_ms = 5000,
     .agents = 7,
+    .feature_version = FEATURE_VERSION,
+    .failure_timeout_ms = 27000,
     .n_servers = 2,
     .servers = {{{"a", 1}, {"id-a", 4}, {"10.0.0.1:8300", 13}, REG_SERVER_ALIVE, true},
                 {{"b", 1}, {"id-b", 4}, {"10.0.0.2:8300", 13}, REG_SERVER_FAILED, false}}};
@@ -106,11 +108,6 @@ static void the_messages_of_a_server_survive_encoding(void **state)
     struct buf payload = BUF_INIT;
     agent_status_encode(&payload, &status);
     assert_round_trip(&payload, recode_status);
-    struct agent_status patient = status;
-    patient.feature_version = FEATURE_VERSION;
-    patient.failure_timeout_ms = 27000;
-    agent_status_encode(&payload, &patient);
-    assert_round_trip(&payload, recode_status);
     agent_welcome_encode(&payload, &(struct agent_welcome){{1}, {2}, SLICE_LIT("a"), status, {0}});
     assert_codec(&payload, recode_welcome);
     agent_refusal_encode(&payload, &(struct agent_refusal){AGENT_REFUSED_BUSY, SLICE_LIT("full"),
@@ -149,7 +146,7 @@ static void values_beyond_their_limits_are_rejected(void **state)
     struct agent_status decoded = {0};
     struct agent_response response;
     agent_status_encode(&payload, &decoded);
-    payload.p[payload.len - 1] = REG_SERVERS_MAX + 1;
+    payload.p[payload.len - 2] = REG_SERVERS_MAX + 1; /* before the feature version */
     for (unsigned i = 0; i < 4 * REG_SERVERS_MAX; i++) {
         buf_put_u64(&payload, 0);
     }

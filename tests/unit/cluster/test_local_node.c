@@ -379,7 +379,7 @@ static void a_deregistered_definition_is_kept_for_a_day(void **state)
     for (unsigned expired = 0; expired < 2; expired++) {
         struct buf undo = BUF_INIT;
         catalog_encode_undo(&host, "a", &undo);
-        catalog_deregister(&host, "a", false);
+        catalog_deregister(&host, "a", true);
         host_run(&host);
         pass_time(REG_AGENT_UNDO_MS - 1 + expired);
         assert_true(catalog_apply(&catalog, &undo).ok);
@@ -397,7 +397,7 @@ static void an_outage_does_not_shorten_the_undo_period(void **state)
     for (unsigned expired = 0; expired < 2; expired++) {
         struct buf undo = BUF_INIT;
         catalog_encode_undo(&host, "a", &undo);
-        catalog_deregister(&host, "a", false);
+        catalog_deregister(&host, "a", true);
         host_run(&host);
         local_node_set_leader(host.node, false);
         host_run(&host);

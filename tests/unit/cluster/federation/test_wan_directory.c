@@ -27,7 +27,9 @@ static struct wan_member *admit(const char *datacenter, const char *name)
 {
     const struct wan_hello hello = hello_of(datacenter, name);
     struct wan_member *member = directory_admit(&directory, &hello, NULL);
-    member->evidence = WAN_CONFIRMED;
+    if (member != NULL) {
+        member->evidence = WAN_CONFIRMED;
+    }
     return member;
 }
 
@@ -155,16 +157,17 @@ static void test_a_heartbeat_has_its_index_after_empty_lists(void **state)
     buf_fini(&payload);
 }
 
-static void test_a_heartbeat_may_omit_the_leader_flag(void **state)
+static void test_a_hello_below_the_floor_is_refused(void **state)
 {
     (void)state;
     struct buf payload = BUF_INIT;
-    struct wan_status status;
-    wan_status_encode(&payload, &(struct wan_status){.has_leader = true, .is_leader = true});
-    assert_int_equal(wan_status_decode(buf_slice(&payload), &status), 0);
-    assert_true(status.is_leader);
-    assert_int_equal(wan_status_decode(slice_of(payload.p, payload.len - 1), &status), 0);
-    assert_true(status.has_leader && !status.is_leader);
+    struct wan_hello hello = hello_of("dc2", "a");
+    wan_hello_encode(&payload, &hello);
+    assert_int_equal(wan_hello_decode(buf_slice(&payload), &hello), 0);
+    buf_put_u8(&payload, FEATURE_FLOOR);
+    assert_int_equal(wan_hello_decode(buf_slice(&payload), &hello), 0);
+    payload.p[payload.len - 1]--;
+    assert_int_equal(wan_hello_decode(buf_slice(&payload), &hello), E_OUTDATED);
     buf_fini(&payload);
 }
 
@@ -389,7 +392,7 @@ int main(void)
         TEST(test_tunnels_move_to_a_reachable_leader),
         TEST(test_tunnels_lead_to_the_newest_data_only_without_a_leader),
         TEST(test_a_heartbeat_has_its_index_after_empty_lists),
-        TEST(test_a_heartbeat_may_omit_the_leader_flag),
+        TEST(test_a_hello_below_the_floor_is_refused),
         TEST(test_only_a_cluster_with_a_leader_removes_its_failed_servers),
         TEST(test_a_report_does_not_change_the_address_of_a_live_server),
         TEST(test_a_failed_cluster_keeps_its_name_unless_it_is_rebuilt_in_place),

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 #include <zlib.h>
 
+#include "registry/convert/old_files.h"
 #include "registry/core/reader_state.h"
 #include "registry/disk/disk.h"
 #include "registry/history/changelog_private.h"
@@ -112,7 +113,9 @@ static void large_transactions_are_indexed_promptly(void **state)
 static void install_fixture(void)
 {
     char block[4096];
-    char *path = reg_incoming_path(store.reg);
+    char path[128];
+    test_store_make_old(&store);
+    (void)snprintf(path, sizeof path, "%s/live/data.mdb", store.dir); /* it fits */
     gzFile in = gzopen("tests/unit/registry/history/history_316b969.mdb.gz", "rb");
     FILE *out = fopen(path, "wb");
     assert(in != NULL && out != NULL);
@@ -121,8 +124,8 @@ static void install_fixture(void)
     }
     assert_int_equal(gzclose(in), Z_OK);
     assert_int_equal(fclose(out), 0);
-    assert_int_equal(reg_install(store.reg, path, NULL), 0);
-    free(path);
+    assert_int_equal(old_files_adopt(store.dir, NULL), 0);
+    test_store_reopened(&store);
 }
 
 /* Check that @log starts with @count deletions by one command, then has as many creations. */
