@@ -69,7 +69,8 @@ def deregister_all(leader, agent):
 def assert_only_the_console_was_final(leader, agent):
     expected = {"catalog", "txn", "other"}
     own = {"catalog-check", "txn-check", *(f"service:{name}" for name in expected)}
-    until("the checks", lambda: set(agent.get("/v1/agent/checks")) == own <= set(checks(leader, agent)))
+    until("the agent's checks", lambda: set(agent.get("/v1/agent/checks")) == own)
+    until("the catalog's checks", lambda: own <= set(checks(leader, agent)))
     wait_synced(agent)
     assert set(services(leader, agent)) == set(agent.get("/v1/agent/services")) == expected
 

@@ -29,7 +29,8 @@ ROUTE_INDEXES = r"/v1/routes\[\d+\]\.(Create|Modify)Index:"  # a restore merges 
 
 
 def last_entry(node):
-    index, term = re.search(r"Last log entry +(\d+), term (\d+)", convert(node, "-dry-run")).groups()
+    output = convert(node, "-dry-run")
+    index, term = re.search(r"Last log entry +(\d+), term (\d+)", output).groups()
     return int(term), int(index)
 
 

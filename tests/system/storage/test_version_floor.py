@@ -81,7 +81,7 @@ def test_empty_server_waits_for_an_upgraded_leader(disk_path, server, binary, pr
     move_data_away(empty)
     start_with(empty, binary)
     empty.wait_logged("Rejected", "transfer the leadership")
-    until("the condition", lambda: "transfer the leadership" in leader.cli("status").stdout.decode())
+    until("the condition", lambda: b"transfer the leadership" in leader.cli("status").stdout)
     empty.wait_listening()
     assert empty.request("GET", "/v1/kv/app/public/color?stale").status != 200
 
