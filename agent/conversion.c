@@ -98,6 +98,8 @@ int conversion_run(const struct datadir *dir,
 
 static int conversion_refuse(const struct datadir *dir, struct errmsg *e)
 {
+    log_error("agent", "If the cluster has finalized its upgrade to Rollcall " FEATURE_FLOOR_RELEASE
+                       ", start this server with that release once more, and stop it cleanly");
     log_error("agent",
               "To upgrade without an outage, install Rollcall " FEATURE_FLOOR_RELEASE
               " on all servers, run `rollcall operator upgrade finalize`, and stop each server "
@@ -127,7 +129,11 @@ int conversion_start_store(const struct datadir *dir,
     struct recover_state log;
     struct unapplied_entries entries;
     int rc = conversion_open_store(dir, id, options, store, e);
-    if (rc != E_OUTDATED || (rc = recover_look(dir->raft, id, &log, e)) != 0) {
+    if (rc != E_OUTDATED) {
+        return rc;
+    }
+    rc = recover_look(dir->raft, id, &log, e);
+    if (rc != 0) {
         return rc;
     }
     if (log.n_servers != 1 || log.servers[0].id != id || log.is_diverged) {

@@ -239,5 +239,9 @@ int json_syntax_check(struct slice text, struct errmsg *e)
     if (s.p == s.end) {
         return err_set(e, E_INVAL, "EOF");
     }
-    return scan_value(&s, 0);
+    const bool starts_with_ascii = (unsigned char)*s.p < 0x80;
+    return starts_with_ascii ? scan_value(&s, 0)
+                             : unexpected(&s,
+                                          "looking for beginning of value: send UTF-8 without a "
+                                          "byte order mark");
 }

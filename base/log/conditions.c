@@ -105,7 +105,7 @@ const struct condition_row conditions[CONDITION_COUNT] = {
     ROW(AGENT_DISCONNECTED, "agent_disconnected", CRITICAL, OPERATOR, 0, 60,
         "Run `rollcall status` on a server, and check that this host reaches ports.server."),
     ROW(AGENT_REJECTED, "agent_rejected", WARNING, OPERATOR, 0, 60,
-        "Correct the agent's certificate, key, token or name, as the cause says."),
+        "Correct the agent's certificate, key, token, name or release, as the cause says."),
     ROW(AGENT_FAILED, "agent_failed", WARNING, NODE, 0, 120,
         "Start the agent, or remove its node with `rollcall force-leave NAME`."),
     ROW(DATACENTER_UNREACHABLE, "datacenter_unreachable", CRITICAL, OPERATOR, 0, 60,

@@ -188,7 +188,8 @@ static int report_deregister_error(struct cli_call *call,
     if (is_agent(call, node)) {
         return cli_error(
             "Error deregistering service \"%s\": it belongs to the agent \"%s\". Use -http-addr to "
-            "send the request to that agent",
+            "send the request to that agent. If it is unreachable, use the console or "
+            "PUT /v1/x/deregister",
             id, node);
     }
     const json_t *body = cli_own(call, json_pack("{s:s,s:s}", "Node", node, "ServiceID", id));

@@ -64,7 +64,7 @@ void stopped_server_describe(struct buf *out,
     buf_printf(out, "Last log entry   %" PRIu64 ", term %" PRIu64 "\n", log->last_index,
                log->last_term);
     buf_printf(out, "Current term     %" PRIu64 "\n", log->term);
-    buf_printf(out, "Checkpoint       up to entry %" PRIu64 "\n", log->snapshot_index);
+    buf_printf(out, "Log trimmed      up to entry %" PRIu64 "\n", log->snapshot_index);
     buf_printf(out, "Servers          (entry %" PRIu64 ")\n", log->configuration_index);
     stopped_server_list(out, server, log->servers, log->n_servers);
 }

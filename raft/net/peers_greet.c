@@ -62,13 +62,22 @@ int greet_foreign(const struct peers *p, const struct wire_hello *h, struct errm
                       p->self.name, ours, h->name, theirs);
         return WIRE_OTHER_CLUSTER;
     }
+    if (h->rules < FEATURE_FLOOR && is_zero(p->self.cluster)) {
+        (void)err_set(text, E_DENIED,
+                      "%s runs an earlier release than %s supports; first install "
+                      "Rollcall " FEATURE_FLOOR_RELEASE " in its cluster, and finalize",
+                      h->name, p->self.name);
+        return WIRE_OLD_RELEASE;
+    }
     if (h->rules < p->required_version) {
         (void)err_set(text, E_DENIED,
                       "%s runs an earlier release with feature version %u, but the cluster needs "
-                      "version %u; install Rollcall %s on it",
+                      "version %u; %sinstall Rollcall %s on it",
                       h->name, h->rules, p->required_version,
-                      p->required_version > FEATURE_FLOOR ? p->self.release
-                                                          : FEATURE_FLOOR_RELEASE);
+                      h->rules < FEATURE_FLOOR
+                          ? "stop it, move raft/ and state/ out of its data directory, and "
+                          : "",
+                      p->self.release);
         return WIRE_OLD_RELEASE;
     }
     return 0;

@@ -175,7 +175,8 @@ def test_server_below_the_active_version_is_refused(server):
         with peer.Connection.to(node) as connection:
             return connection.exchange(peer.hello(peer.STREAM, feature_version=version))
 
-    assert response(PREVIOUS_VERSION - 1)[0] == peer.REFUSED
+    kind, reason = response(PREVIOUS_VERSION - 1)
+    assert kind == peer.REFUSED and b"move raft/ and state/" in reason
     assert response(PREVIOUS_VERSION)[0] == peer.WELCOME
     finalize(node)
     kind, reason = response(PREVIOUS_VERSION)

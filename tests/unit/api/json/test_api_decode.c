@@ -38,6 +38,9 @@ static void faults_are_worded_as_by_go(void **state)
          "invalid character ']' looking for beginning of object key string"},
         {&define_check_update_body, "nonsense",
          "invalid character 'o' in literal null (expecting 'u')"},
+        {&define_check_body, "\xef\xbb\xbf{}",
+         "invalid character '\\xef' looking for beginning of value: send UTF-8 without a byte "
+         "order mark"},
         {&define_check_body, "{\"a\" 1}", "invalid character '1' after object key"},
         {&define_check_body, "{\"Name\":\"a\" 1}",
          "invalid character '1' after object key:value pair"},
