@@ -62,7 +62,7 @@ int greet_foreign(const struct peers *p, const struct wire_hello *h, struct errm
                       p->self.name, ours, h->name, theirs);
         return WIRE_OTHER_CLUSTER;
     }
-    if (h->rules < FEATURE_FLOOR && is_zero(p->self.cluster)) {
+    if (h->rules < MIN(p->required_version, (uint8_t)FEATURE_FLOOR) && is_zero(p->self.cluster)) {
         (void)err_set(text, E_DENIED,
                       "%s runs an earlier release than %s supports; first install "
                       "Rollcall " FEATURE_FLOOR_RELEASE " in its cluster, and finalize",
