@@ -9,6 +9,7 @@
 
 #include "raft/admission/report.h"
 #include "raft/net/wire.h"
+#include "registry/feature.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -29,7 +30,8 @@ static void try_hello(struct slice in)
     struct buf once = BUF_INIT;
     struct buf twice = BUF_INIT;
     wire_hello_encode(&once, &h);
-    assert(once.len <= FRAME_FIRST_MAX && once.len <= in.len);
+    assert(once.len <= FRAME_FIRST_MAX);
+    assert(once.len <= in.len || h.rules < FEATURE_FLOOR); /* such a hello may end early */
     int rc = wire_hello_decode(buf_slice(&once), &h);
     assert(rc == 0);
     wire_hello_encode(&twice, &h);

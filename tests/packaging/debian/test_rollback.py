@@ -120,7 +120,7 @@ class Site:
         self.use(node)
         self.wait_settled()
 
-    def check(self, written):
+    def check(self, written, expected_lines=()):
         for node in self.nodes:
             assert written <= set(node.get("/v1/kv/written/?keys")), node.name
             held = {each["Key"]: each.get("Session") for each in node.get("/v1/kv/lock/?recurse")}
@@ -129,7 +129,7 @@ class Site:
             for token, query in zip(self.tokens, self.queries, strict=True):
                 assert federation.is_known(node, token), node.name
                 assert node.get(f"/v1/query/{query}/execute")["Service"] == "consul"
-            assert not [line for fault in FAULTS for line in node.logged(fault)]
+            assert {line for fault in FAULTS for line in node.logged(fault)} <= set(expected_lines)
 
 
 def contents(node):
@@ -183,15 +183,17 @@ def test_rollback_in_any_order(
     for agent in site.agents:
         state = agent.data_dir / "local-state.bin"
         until("the agent's version", lambda state=state: state.read_bytes()[8] > PREVIOUS_VERSION)
+    discarded_caches = []
     for node in site.nodes:
         if generator.random() < 0.5:
             node.kill()
         else:
             node.stop()
         assert_refuses_to_start(node, previous_binary)
+        discarded_caches += node.logged("Discarding the cache")  # by the previous release
         node.start()
         site.wait_settled()
-    site.check(writer.acknowledged)
+    site.check(writer.acknowledged, discarded_caches)
 
 
 def test_state_transfer_keeps_the_period_open(cluster, binary, previous_binary):

@@ -35,6 +35,7 @@ NOT_RUN = {
     "login",
     "logout",
     "monitor",
+    "operator convert",
     "operator feature get",
     "operator raft remove-peer",
     "operator raft transfer-leader",

@@ -41,6 +41,7 @@ DIFFERENCES = {
         {"cluster", "server"},
         "A cleanup script must not cause an outage (differences.md).",
     ),
+    "undoes catalog/deregister": ({"agent"}, "Its agent registers it again, as in Consul."),
     "not restored": ({"agent", "server-file"}, "Its agent knows that it was deregistered."),
 }
 # The possible origins of each instance. "server" is bound to the node of the first server.
@@ -204,15 +205,16 @@ class Run:
 
     def deregister(self, name):
         origin = self.model.instances[name].origin
+        is_kept = differs("kept by catalog/deregister", origin) or (
+            differs("undoes catalog/deregister", origin) and self.site.agent.running
+        )
         if self.uses_host(name):
             self.on_host(name, f"service/deregister/{name}")
-        elif self.choose("catalog", "console") == "catalog" and not differs(
-            "kept by catalog/deregister", origin
-        ):
+        elif self.choose("catalog", "console") == "catalog" and not is_kept:
             self.on_path(
                 "catalog/deregister", {**self.external, "Node": NODES[origin], "ServiceID": name}
             )
-            if origin == "agent" and not self.site.agent.running:
+            if origin == "agent":
                 self.kept_by_agent[name] = self.model.instances[name]
         else:
             self.on_path("x/deregister", {"Service": "web", "IDs": [name]})

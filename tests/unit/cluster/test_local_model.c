@@ -418,11 +418,8 @@ static void deregister_for_good(struct model *m)
     trace("remote", i, 0);
     const bool is_final = pick(2) == 0;
     catalog_deregister(&m->host, service_ids[i], is_final);
-    if (!is_final && !m->host.connected) {
-        return; /* the agent registers the instance again */
-    }
     if (!is_final) {
-        host_run(&m->host);
+        return; /* the agent registers the instance again */
     }
     m->port[i] = (struct expectation){.value = 0, .since = event, .revocable = true};
     expect(&m->status[i], ANY);
