@@ -45,6 +45,7 @@ enum reg_command_type {
     REG_CMD_UPTIME = 26,     /* catalog/uptime.h */
     REG_CMD_SUPERSEDE = 28,  /* catalog/superseded.h */
     REG_CMD_SAVE_TTLS = 29,  /* catalog/continuity/saved_ttl.h */
+    REG_CMD_PERIOD = 30,     /* catalog/period.h */
     REG_CMD_AUTOPILOT = 32,  /* operator/autopilot.h */
     REG_CMD_STATE_HASH = 33, /* core/statehash.h */
     REG_CMD_ACL = 34,        /* acl/acl_object.h */
@@ -153,8 +154,8 @@ struct reg_deregister {
     /* If not 0, the timer of @check_id had expired at this registry index. The instance stays if it
      * was registered later, or if that check is no longer critical. */
     uint64_t decided_index;
-    /* A check stays unless it is a drain. An instance is removed, but an operator's maintenance of
-     * it is saved for its next registration (catalog/rejoin.h). */
+    /* Nobody has asked to end maintenance. A check stays unless it is a drain. An instance is
+     * removed, but all of its periods are saved (catalog/saved_checks.h). */
     bool only_drain;
 };
 void reg_command_deregister(struct buf *out, const struct reg_deregister *message);

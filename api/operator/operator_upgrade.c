@@ -17,6 +17,7 @@ static const char *const features[] = {
     "Nodes that no other agent can take over without their token",
     "Deleted tokens that stay deleted after a restore or a restart",
     "Undo copies that survive a purge",
+    "Maintenance that survives a deregistration",
     "Releases of held routes that no gateway's report can overwrite",
 };
 

@@ -378,6 +378,7 @@ static void control_publish(struct control *control)
         control->connected = connected;
         reg_cache_set_connected(parts->store, connected);
     }
+    reg_cache_end_periods(parts->store, clock_wall_ns());
     client_state_set(parts->state, connected, connected && has_leader,
                      control->conn != NULL ? control->target.generation : 0);
 }

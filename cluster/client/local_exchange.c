@@ -282,24 +282,36 @@ static void exchange_encode_service(struct local_node *node,
     vector_fini(&checks);
 }
 
-/* Returns true if the removal of the check @entry must spare maintenance that has replaced a drain
- * since the last update from the servers. */
-static bool exchange_ends_drain(const struct local_entry *entry)
+/* Returns true if nobody has asked the agent to remove @entry: the agent has no trace of it, as
+ * after the loss of its data directory. */
+static bool exchange_is_cleanup(const struct local_node *node, const struct local_entry *entry)
+{
+    return entry->removal_sequence > entry->sequence && entry->retained.len == 0 &&
+           reg_feature_version(node->options.store) >= FEATURE_SAVED_CHECKS;
+}
+
+/* Returns true if the removal of the check @entry must spare maintenance. That may have replaced a
+ * drain since the last update from the servers. */
+static bool exchange_spares_maintenance(const struct local_node *node,
+                                        const struct local_entry *entry)
 {
     if (entry->remote.len == 0) {
         return false;
     }
     const struct reg_check remote = local_check_of(entry->remote);
-    return reg_is_drain(&remote);
+    return reg_is_drain(&remote) ||
+           (reg_is_operator_maintenance(&remote) && exchange_is_cleanup(node, entry));
 }
 
-/* Returns true if the servers must save an operator's maintenance of the removed service @entry. A
- * program with a stamp stays registered during maintenance, but could not see any that began while
- * the agent was disconnected. */
-static bool exchange_saves_maintenance(const struct local_entry *entry)
+/* Returns true if the servers must save all maintenance of the removed service @entry. A program
+ * with a stamp stays registered during maintenance, but could not see any that began while the
+ * agent was disconnected. */
+static bool exchange_saves_maintenance(const struct local_node *node,
+                                       const struct local_entry *entry)
 {
-    return entry->removed_offline && entry->remote.len > 0 &&
-           reg_map_value(local_service_of(entry->remote).meta, OWNER_STAMP_KEY).len > 0;
+    return exchange_is_cleanup(node, entry) ||
+           (entry->removed_offline && entry->remote.len > 0 &&
+            reg_map_value(local_service_of(entry->remote).meta, OWNER_STAMP_KEY).len > 0);
 }
 
 static void exchange_encode(struct local_node *node,
@@ -313,13 +325,14 @@ static void exchange_encode(struct local_node *node,
         exchange_encode_service(node, entry, out);
     } else if (entry->key.kind == LOCAL_SERVICE) {
         reg_command_deregister(
-            out,
-            &(struct reg_deregister){
-                .node = name, .service_id = id, .only_drain = exchange_saves_maintenance(entry)});
+            out, &(struct reg_deregister){.node = name,
+                                          .service_id = id,
+                                          .only_drain = exchange_saves_maintenance(node, entry)});
     } else if (action == LOCAL_DEREGISTER) {
         reg_command_deregister(
-            out, &(struct reg_deregister){
-                     .node = name, .check_id = id, .only_drain = exchange_ends_drain(entry)});
+            out, &(struct reg_deregister){.node = name,
+                                          .check_id = id,
+                                          .only_drain = exchange_spares_maintenance(node, entry)});
     } else if (action == LOCAL_REGISTER) {
         const struct reg_check check = exchange_public_check(entry);
         reg_command_register(

@@ -39,6 +39,10 @@ void reg_cache_use_local_indexes(struct reg_check *check);
  * that existed only locally then returns. It commits. */
 void reg_cache_set_connected(struct reg *r, bool connected);
 
+/* Removes the maintenance whose end time has passed since the agent lost its connection. It does
+ * nothing for a connected agent, and it commits. */
+void reg_cache_end_periods(struct reg *r, int64_t wall_ns);
+
 /* Returns whether the store has all records of @name. The name of a token is the hash of its
  * secret. Call it inside a read transaction. */
 bool reg_cache_contains(struct reg_reader *rd, enum reg_cache_kind kind, struct slice name);

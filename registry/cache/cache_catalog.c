@@ -346,6 +346,9 @@ int cache_catalog_apply(struct reg *r,
     cache_hand_over_checks(&drop, buf_slice(&removed));
     cache_release_records(r, buf_slice(&removed));
     buf_fini(&removed);
+    if (update->kind == REG_CACHE_NODE && cache_is_local_node(r, update->name)) {
+        cache_periods_apply(r, update);
+    }
     /* The servers raise no index for the agent's upgrade, and only later for a lazy delete. */
     if (update->kind == REG_CACHE_SERVICE && cache_split_apply(r, update) && keeps_index &&
         rows_any_instance(r, update->name)) {

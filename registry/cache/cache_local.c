@@ -132,6 +132,9 @@ static void cache_local_register(struct reg *r, struct reg_register *c, struct r
     for (unsigned i = 0; i < c->n_checks; i++) {
         cache_settle_check(r, c->checks[i].check_id, previous[i]);
     }
+    if ((c->flags & REG_REG_SERVICE) != 0 && !replaces) {
+        cache_periods_restore(r);
+    }
     free(previous);
 }
 

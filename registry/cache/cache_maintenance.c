@@ -1,10 +1,10 @@
 /* Retains the maintenance of the local node and its instances while the servers lack them.
  *
  * The servers remove a maintenance check with its node or instance. They restore the check when the
- * agent registers the node or instance again (registry/catalog/rejoin.h). The cache still has the
- * local record meanwhile, so without the check it would list a drained instance as healthy. The
+ * agent registers the node or instance again (registry/catalog/saved_checks.h). The cache still has
+ * the local record meanwhile, so without the check it would list a drained instance as healthy. The
  * check stays until an update has its node or instance again, or until a local command removes the
- * instance. */
+ * instance. Other checks that the catalog owns are treated like maintenance. */
 #include "base/hash_map.h"
 #include "registry/cache/cache_private.h"
 #include "registry/cache/record_key.h"
@@ -17,7 +17,7 @@ static bool cache_find_maintenance(struct reg *r,
                                    struct reg_check *check)
 {
     return cache_is_local_node(r, node) && rows_find_check(r, node, id, check) &&
-           reg_is_maintenance(check);
+           (reg_is_maintenance(check) || check->origin == REG_ORIGIN_CATALOG);
 }
 
 bool cache_is_local_maintenance(struct reg *r, struct slice node, struct slice check_id)

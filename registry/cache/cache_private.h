@@ -11,6 +11,9 @@ struct cache_state {
     struct buf configured; /* the local node's record, as the configuration last gave it */
     struct reg_cache_position position;
     bool connected;
+    /* Wall times of a disconnected agent, for cache_periods.c. 0 means unknown. */
+    int64_t disconnected_ns;
+    int64_t next_period_end_ns;
     uint64_t allocated; /* the bytes of the data file that have disk space */
 };
 
@@ -86,6 +89,13 @@ void cache_list_maintenance(struct reg *r,
                             const struct reg_update *update,
                             const struct reg_service *instance,
                             struct buf *keys);
+
+/* ---- cache_periods.c: the periods that a local registration gets ---- */
+
+/* Stores the periods of @update, which must be an applied update of the local node. */
+void cache_periods_apply(struct reg *r, const struct reg_update *update);
+/* Adds the stored periods that the local node and its instances lack. */
+void cache_periods_restore(struct reg *r);
 
 /* ---- cache_split.c: the split for lookups of a service ---- */
 

@@ -10,6 +10,8 @@
 #include "registry/acl/acl_object.h"
 #include "registry/cache/record_key.h"
 #include "registry/catalog/agent_marks.h"
+#include "registry/catalog/maintenance.h"
+#include "registry/catalog/saved_checks.h"
 #include "registry/catalog/warmup.h"
 #include "registry/routes/route_split.h"
 
@@ -23,6 +25,7 @@ struct reading {
     struct slice last_service;
     struct buf scratch;
     struct buf check_ids;
+    struct buf periods; /* the body of REG_EXTRA_PERIODS */
     bool failed;
 };
 
@@ -100,6 +103,9 @@ static void export_check(struct reading *reading, const struct reg_check *check,
         export_note_service(reading, check->service_name);
     }
     export_record(reading, &item, export_combine(check->modify_index, context));
+    if (reading->next.kind == REG_CACHE_NODE && reg_maintenance_period(check).len > 0) {
+        reg_update_put_item(&reading->periods, &item);
+    }
 }
 
 static void export_instance(struct reading *reading, const struct reg_service *service)
@@ -245,6 +251,38 @@ static void export_marks(struct reading *reading, struct slice name)
     }
 }
 
+static bool export_saved_check(void *arg, bool is_host, const struct reg_check *check)
+{
+    enum { PERIODS_SIZE_MAX = 4 * 1024 * 1024 }; /* the agent lacks any further saved checks */
+    struct reading *reading = arg;
+    (void)is_host;
+    if (check->service_id.len > 0) {
+        export_note_service(reading, check->service_name);
+    }
+    reg_update_put_item(&reading->periods,
+                        &(struct reg_update_item){.type = REG_ITEM_CHECK, .check = *check});
+    return reading->periods.len < PERIODS_SIZE_MAX;
+}
+
+/* Exports the checks that a registration on the node would get, or the end of the last one. */
+static void export_periods(struct reading *reading, struct slice name)
+{
+    const uint64_t key = hash64_mix(REG_EXTRA_PERIODS);
+    reg_saved_checks_each(reading->rd, (struct reg_scope){.name = name}, export_saved_check,
+                          reading);
+    reading->failed = reading->failed || !buf_ok(&reading->periods);
+    const struct reg_update_item item = {
+        .type = REG_ITEM_OTHER, .extra = {REG_EXTRA_PERIODS, buf_slice(&reading->periods)}};
+    if (item.extra.body.len > 0) {
+        const uint64_t version = hash64(HASH64_INIT, item.extra.body);
+        (void)export_emit(reading, &item, key, version); /* a node has one such item */
+        reading->next.hash += export_combine(key, version);
+    } else if (reading->changes != NULL &&
+               hash_map_find(&reading->previous->versions, key) != NULL) {
+        reg_update_put_item(reading->changes, &item);
+    }
+}
+
 static void export_node(struct reading *reading, struct slice name)
 {
     struct reg_iter it;
@@ -256,6 +294,9 @@ static void export_node(struct reading *reading, struct slice name)
         export_instance(reading, &service);
     }
     reg_iter_end(&it);
+    if (reg_reader_feature_version(reading->rd) >= FEATURE_SAVED_CHECKS) {
+        export_periods(reading, name);
+    }
     reading->next.hash += export_combine(reg_index(reading->rd, REG_W_NODE, name),
                                          reg_index(reading->rd, REG_W_NODE_CHECKS, name));
 }
@@ -385,6 +426,7 @@ int reg_export_read(struct reg_export *export,
     }
     buf_fini(&reading.scratch);
     buf_fini(&reading.check_ids);
+    buf_fini(&reading.periods);
     const int rc = export_status(&reading);
     if (rc != 0) {
         reg_export_fini(&reading.next);

@@ -116,9 +116,8 @@ bool cache_lookup_check(struct reg_reader *rd, const struct reg_check *check)
         return true;
     }
     if (!reg_origin_is_agent(check->origin)) {
-        /* Lookups omit a retained maintenance check together with its instance. */
-        return !reg_is_maintenance(check) ||
-               !tx_get(rd->tx, T_META, rejected_key(&key, true, check->service_id), &record) ||
+        /* Lookups omit a retained check together with its instance. */
+        return !tx_get(rd->tx, T_META, rejected_key(&key, true, check->service_id), &record) ||
                record.len > 0;
     }
     const bool is_unpublished =

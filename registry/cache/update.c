@@ -205,6 +205,12 @@ static bool update_service_valid(const struct reg_update *update,
            reg_ports_valid(service->ports);
 }
 
+static bool update_check_valid(const struct reg_update *update, const struct reg_check *check)
+{
+    return update_covers_node(update, check->node) && check->check_id.len > 0 &&
+           check->origin <= REG_ORIGIN_CLUSTER && reg_list_valid(check->service_tags);
+}
+
 static bool update_acl_valid(const struct reg_update *update, const struct reg_acl *acl)
 {
     if (update->kind != REG_CACHE_SYSTEM && update->kind != REG_CACHE_TOKEN) {
@@ -232,6 +238,13 @@ static int update_check_extra(const struct reg_update *update, uint8_t type, str
             return E_UNSUPPORTED;
         }
         return update_acl_valid(update, &acl) ? 0 : E_PROTO;
+    }
+    struct reg_update_item item;
+    for (struct rd in = rd_of(body); type == REG_EXTRA_PERIODS && rd_left(&in) > 0;) {
+        if (!reg_update_next(&in, &item) || item.type != REG_ITEM_CHECK || item.removed ||
+            !update_check_valid(update, &item.check)) {
+            return E_PROTO;
+        }
     }
     if (type == REG_EXTRA_INVENTORY) {
         struct reg_inventory inventory;
@@ -276,9 +289,7 @@ static int update_check_item(const struct reg_update *update, const struct reg_u
     } else if (item->type == REG_ITEM_SERVICE) {
         valid = update_service_valid(update, item);
     } else {
-        valid = update_covers_node(update, item->check.node) && item->check.check_id.len > 0 &&
-                item->check.origin <= REG_ORIGIN_CLUSTER &&
-                reg_list_valid(item->check.service_tags);
+        valid = update_check_valid(update, &item->check);
     }
     return valid ? 0 : E_PROTO;
 }

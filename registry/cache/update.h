@@ -62,7 +62,8 @@ enum reg_update_extra_type {
     REG_EXTRA_ACL = 1,   /* a record of registry/acl/acl_object.h */
     REG_EXTRA_INVENTORY, /* struct reg_inventory */
     REG_EXTRA_MARKS,     /* all marks of a node (registry/catalog/agent_marks.h) */
-    REG_EXTRA_SPLIT      /* a service's split for lookups (route_split.h); empty if removed */
+    REG_EXTRA_SPLIT,     /* a service's split for lookups (route_split.h); empty if removed */
+    REG_EXTRA_PERIODS    /* a node's maintenance and saved checks, as items (cache_periods.c) */
 };
 
 /* Services have no token, and checks have no probe. A removed record has only its key fields. */

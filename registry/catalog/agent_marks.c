@@ -51,23 +51,19 @@ static bool marks_entry_has_agent(struct reg *r, const struct reg_deregister *en
            reg_origin_is_agent(check.origin);
 }
 
-static void marks_put(struct reg *r,
-                      const struct reg_deregister *entry,
-                      enum reg_mark_action action,
-                      bool is_conditional)
+static void marks_store(struct reg *r,
+                        struct slice node_id,
+                        const struct reg_deregister *entry,
+                        enum reg_mark_action action,
+                        bool is_conditional)
 {
-    struct reg_node node;
-    if (!marks_entry_has_agent(r, entry) || !handover_is_client_node(r, entry->node) ||
-        !rows_find_node(r, entry->node, &node)) {
-        return;
-    }
     const bool is_service = entry->service_id.len > 0;
     struct key key;
     struct buf mark = BUF_INIT;
     const uint64_t hash =
         reg_mark_entry(is_service, is_service ? entry->service_id : entry->check_id);
     buf_put_u64(&mark, hash);
-    (void)expiring_key(&key, &marks_set, node.id, buf_slice(&mark));
+    (void)expiring_key(&key, &marks_set, node_id, buf_slice(&mark));
     buf_reset(&mark);
     buf_put_u64(&mark, is_conditional ? hash64_mix(~hash) : hash);
     buf_put_u64(&mark, r->state.index);
@@ -75,6 +71,23 @@ static void marks_put(struct reg *r,
     stored_must(buf_ok(&mark) ? 0 : E_NOMEM, "mark");
     expiring_put(r, &marks_set, key_slice(&key), buf_slice(&mark));
     buf_fini(&mark);
+}
+
+static void marks_put(struct reg *r,
+                      const struct reg_deregister *entry,
+                      enum reg_mark_action action,
+                      bool is_conditional)
+{
+    struct reg_node node;
+    if (marks_entry_has_agent(r, entry) && handover_is_client_node(r, entry->node) &&
+        rows_find_node(r, entry->node, &node)) {
+        marks_store(r, node.id, entry, action, is_conditional);
+    }
+}
+
+void agent_marks_add_check(struct reg *r, struct slice node_id, struct slice id)
+{
+    marks_store(r, node_id, &(struct reg_deregister){.check_id = id}, REG_MARK_DEREGISTERED, false);
 }
 
 void agent_marks_add(struct reg *r, const struct reg_deregister *entry, enum reg_mark_action action)

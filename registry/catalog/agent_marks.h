@@ -36,6 +36,8 @@ bool reg_marks_next(struct rd *in, struct reg_mark *out);
 void agent_marks_add(struct reg *r,
                      const struct reg_deregister *entry,
                      enum reg_mark_action action);
+/* Marks the check @id as deregistered, although the catalog lacks it and perhaps its node. */
+void agent_marks_add_check(struct reg *r, struct slice node_id, struct slice id);
 /* Before FEATURE_AGENT_RESYNC, a deletion through the catalog API leaves a mark with another hash,
  * which only the previous release reads. */
 void agent_marks_add_conditional(struct reg *r, const struct reg_deregister *entry);

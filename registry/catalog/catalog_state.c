@@ -9,6 +9,7 @@
 #include "registry/catalog/commands.h"
 #include "registry/catalog/departed.h"
 #include "registry/catalog/rejoin.h"
+#include "registry/catalog/saved_checks.h"
 #include "registry/catalog/write/announce.h"
 
 struct catalog_state *catalog_state_new(void)
@@ -31,6 +32,7 @@ void catalog_settle(struct reg *r)
     departed_expire(r);
     agent_marks_expire(r);
     rejoin_expire(r);
+    saved_checks_expire(r);
 }
 
 void catalog_on_new_tables(struct reg *r)

@@ -29,8 +29,10 @@ void catalog_drop_check(struct reg *r, struct slice node, struct slice id);
 /* ---- deregister.c ---- */
 
 void apply_deregister(struct reg *r, const struct reg_deregister *c, struct reg_result *out);
-/* Deletes an instance and its checks, if it exists. */
+/* Deletes an instance and its checks, if it exists, and saves its maintenance (saved_checks.h). */
 void catalog_drop_service(struct reg *r, struct slice node, struct slice id);
+/* Does the same for an instance whose maintenance has been moved or saved already. */
+void catalog_drop_copied_service(struct reg *r, struct slice node, struct slice id);
 /* Deletes a node with its instances, checks and sessions, if it exists. */
 void catalog_drop_node(struct reg *r, struct slice name);
 

@@ -4,9 +4,11 @@
 #include "registry/catalog/continuity/receiver.h"
 #include "registry/catalog/coord.h"
 #include "registry/catalog/departed.h"
+#include "registry/catalog/handover.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rejoin.h"
+#include "registry/catalog/saved_checks.h"
 #include "registry/catalog/warmup.h"
 #include "registry/catalog/write/writer.h"
 #include "registry/core/registered.h"
@@ -37,7 +39,7 @@ static void deregister_instance_checks(struct reg *r, const struct reg_service *
     buf_fini(&ids);
 }
 
-void catalog_drop_service(struct reg *r, struct slice node, struct slice id)
+void catalog_drop_copied_service(struct reg *r, struct slice node, struct slice id)
 {
     struct buf record = BUF_INIT;
     struct reg_service instance;
@@ -53,6 +55,23 @@ void catalog_drop_service(struct reg *r, struct slice node, struct slice id)
     buf_fini(&record);
 }
 
+/* @by_agent is true if the program or its agent has asked for the deregistration. */
+static void deregister_instance(struct reg *r, struct slice node, struct slice id, bool by_agent)
+{
+    struct buf record = BUF_INIT;
+    struct reg_service instance;
+    if (rows_keep_service(r, node, id, &record, &instance)) {
+        saved_checks_add_instance(r, &instance, by_agent || instance.origin == REG_ORIGIN_CATALOG);
+        catalog_drop_copied_service(r, node, id);
+    }
+    buf_fini(&record);
+}
+
+void catalog_drop_service(struct reg *r, struct slice node, struct slice id)
+{
+    deregister_instance(r, node, id, false);
+}
+
 /* ---- nodes ---- */
 
 static void deregister_node_entries(struct reg *r, struct slice node)
@@ -60,7 +79,7 @@ static void deregister_node_entries(struct reg *r, struct slice node)
     struct buf ids = BUF_INIT;
     if (!lazy_delete_node(r, node)) {
         rows_service_ids(r, node, &ids);
-        deregister_each(r, node, &ids, catalog_drop_service);
+        deregister_each(r, node, &ids, catalog_drop_copied_service);
         buf_reset(&ids);
         rows_check_ids(r, node, &ids); /* the node's own checks remain */
         deregister_each(r, node, &ids, catalog_drop_check);
@@ -80,6 +99,7 @@ void catalog_drop_node(struct reg *r, struct slice name)
     struct reg_node node;
     if (rows_keep_node(r, name, &record, &node)) {
         rejoin_save(r, &node);
+        saved_checks_add_node(r, &node);
         sessions_evacuate(r, node.name);
         sessions_end_of_node(r, node.name);
         deregister_node_entries(r, node.name);
@@ -106,6 +126,50 @@ static bool deregister_is_outdated(struct reg *r,
            check.create_index > c->decided_index || reg_status_of(check.status) != REG_CRITICAL;
 }
 
+/* A client agent has no record of the maintenance @check, as after the loss of its data directory.
+ * The catalog owns the check from now on, so that the agent leaves it alone. */
+static void deregister_adopt_maintenance(struct reg *r, const struct reg_check *check)
+{
+    if (r->feature_version >= FEATURE_SAVED_CHECKS && reg_is_maintenance(check) &&
+        handover_is_client_node(r, check->node)) {
+        struct reg_check adopted = *check;
+        adopted.origin = REG_ORIGIN_CATALOG;
+        catalog_write_check(r, (struct check_change){.before = check, .after = &adopted});
+    }
+}
+
+/* A host is no longer in maintenance as a whole when one of its instances has left it. */
+static void deregister_host_maintenance(struct reg *r, const struct reg_check *check)
+{
+    struct buf record = BUF_INIT;
+    struct reg_service instance;
+    if (reg_is_host_maintenance(check) &&
+        rows_keep_service(r, check->node, check->service_id, &record, &instance) &&
+        reg_scope_of(&instance).is_host) {
+        saved_checks_end(r, reg_scope_of(&instance),
+                         &(struct reg_check){.check_id = SLICE_LIT(REG_HOST_MAINTENANCE),
+                                             .definition = check->definition});
+    }
+    buf_fini(&record);
+}
+
+/* Returns true if the check of @c was deleted. */
+static bool deregister_check(struct reg *r, const struct reg_deregister *c)
+{
+    struct buf record = BUF_INIT;
+    struct reg_check check;
+    const bool exists = rows_keep_check(r, c->node, c->check_id, &record, &check);
+    const bool deletes = exists && (!c->only_drain || reg_is_drain(&check));
+    if (deletes) {
+        deregister_host_maintenance(r, &check);
+        catalog_drop_check(r, c->node, c->check_id);
+    } else if (exists) {
+        deregister_adopt_maintenance(r, &check);
+    }
+    buf_fini(&record);
+    return deletes;
+}
+
 void apply_deregister(struct reg *r, const struct reg_deregister *c, struct reg_result *out)
 {
     if (c->service_id.len > 0) {
@@ -116,16 +180,11 @@ void apply_deregister(struct reg *r, const struct reg_deregister *c, struct reg_
             rejoin_save_maintenance(r, c->node, c->service_id);
         }
         if (out->ok) {
-            catalog_drop_service(r, c->node, c->service_id);
+            deregister_instance(r, c->node, c->service_id,
+                                r->command_type == REG_CMD_DEREGISTER && !c->only_drain);
         }
     } else if (c->check_id.len > 0) {
-        struct reg_check check;
-        out->ok = rows_find_check(r, c->node, c->check_id, &check);
-        if (out->ok && c->only_drain && !reg_is_drain(&check)) {
-            out->ok = false;
-        } else {
-            catalog_drop_check(r, c->node, c->check_id);
-        }
+        out->ok = deregister_check(r, c);
     } else {
         struct reg_node node;
         out->ok = rows_find_node(r, c->node, &node);

@@ -211,7 +211,7 @@ static void handover_try(const struct handover *h, struct slice from, struct sli
         }
         agent_marks_add(h->r, &(struct reg_deregister){.node = from, .service_id = id},
                         REG_MARK_DEREGISTERED);
-        catalog_drop_service(h->r, from, id);
+        catalog_drop_copied_service(h->r, from, id);
     }
     buf_fini(&storage);
 }

@@ -21,10 +21,14 @@
 #define NS_PER_MS INT64_C(1000000)
 #define TIME_MAX_MS (INT64_MAX / NS_PER_MS)
 
+bool reg_is_host_maintenance(const struct reg_check *check)
+{
+    return slice_starts(check->check_id, SLICE_LIT(REG_HOST_MAINTENANCE));
+}
+
 bool reg_is_maintenance(const struct reg_check *c)
 {
-    return slice_is(c->check_id, "_node_maintenance") ||
-           slice_starts(c->check_id, SLICE_LIT("_node_maintenance:")) ||
+    return slice_is(c->check_id, "_node_maintenance") || reg_is_host_maintenance(c) ||
            slice_starts(c->check_id, SLICE_LIT(SERVICE_PREFIX));
 }
 
@@ -180,6 +184,15 @@ struct slice reg_maintenance_id(struct buf *id, struct slice service_id, unsigne
     if (slot > 0) {
         buf_printf(id, SLOT_SUFFIX "%u", slot);
     }
+    stored_must(buf_ok(id) ? 0 : E_NOMEM, "ID of a check");
+    return buf_slice(id);
+}
+
+struct slice reg_host_maintenance_id(struct buf *id, struct slice service_id)
+{
+    buf_reset(id);
+    buf_add_str(id, REG_HOST_MAINTENANCE);
+    buf_add_slice(id, service_id);
     stored_must(buf_ok(id) ? 0 : E_NOMEM, "ID of a check");
     return buf_slice(id);
 }

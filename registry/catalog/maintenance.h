@@ -10,7 +10,9 @@
  *
  * An instance has a fixed number of slots, each with its own check ID. Slot 0 has Consul's ID,
  * which is the only one that the agent API writes and deletes. The state machine chooses the slot,
- * so that concurrent requests cannot overwrite each other. */
+ * so that concurrent requests cannot overwrite each other.
+ *
+ * saved_checks.h has the periods whose instance or node is not registered. */
 #ifndef REGISTRY_MAINTENANCE_H_
 #define REGISTRY_MAINTENANCE_H_
 
@@ -18,8 +20,13 @@
 #include "registry/core/age.h"
 #include "registry/query/query.h"
 
+/* The start of the check ID with which an instance shows the maintenance of its host. */
+#define REG_HOST_MAINTENANCE "_node_maintenance:"
+
 /* Is @c the maintenance of a node, or of an instance? */
 bool reg_is_maintenance(const struct reg_check *c);
+/* Returns true if @check is the maintenance of a host without an agent (period.h). */
+bool reg_is_host_maintenance(const struct reg_check *check);
 /* Returns true if @check is the maintenance with which a program drains itself before it stops. */
 bool reg_is_drain(const struct reg_check *check);
 /* Returns true if @check is active maintenance other than a drain. */
@@ -55,6 +62,8 @@ enum {
 };
 /* Replaces the content of @id with the check ID of @slot, and returns it. */
 struct slice reg_maintenance_id(struct buf *id, struct slice service_id, unsigned slot);
+/* Does the same with the check ID for the maintenance of the instance's host. */
+struct slice reg_host_maintenance_id(struct buf *id, struct slice service_id);
 /* Returns the slot of @c, or REG_MAINTENANCE_SLOTS if its ID is not that of a slot. */
 unsigned reg_maintenance_slot(const struct reg_check *c);
 /* Returns an operation that ends the period of @c in any slot and for any owner, and never another

@@ -8,6 +8,7 @@
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rejoin.h"
 #include "registry/catalog/restore_pending.h"
+#include "registry/catalog/saved_checks.h"
 #include "registry/catalog/superseded.h"
 #include "registry/catalog/warmup.h"
 #include "registry/catalog/write/writer.h"
@@ -245,6 +246,12 @@ static void register_records(struct reg *r, const struct reg_register *c, struct
     }
     catalog_register_checks(r, c);
     rejoin_restore_maintenance(r, c);
+    if (register_has(c, REG_REG_NODE)) {
+        saved_checks_restore_node(r, c->node.name);
+    }
+    if (has_instance) {
+        saved_checks_restore_instance(r, c->node.name, c->service.id);
+    }
 }
 
 void catalog_write_records(struct reg *r, const struct reg_register *c, struct reg_result *out)

@@ -95,7 +95,9 @@ void rejoin_save(struct reg *r, const struct reg_node *node)
     struct rejoin_scan services = {.r = r};
     struct rejoin_scan checks = {.r = r};
     rows_each_service(r, node->name, SLICE_LIT(""), rejoin_visit_service, &services);
-    rows_each_check(r, node->name, SLICE_LIT("_"), rejoin_visit_check, &checks);
+    if (r->feature_version < FEATURE_SAVED_CHECKS) {
+        rows_each_check(r, node->name, SLICE_LIT("_"), rejoin_visit_check, &checks);
+    }
     rejoin_write(&services, &rejoin_indexes, node->id);
     rejoin_write(&checks, &rejoin_checks, node->id);
 }
@@ -183,11 +185,7 @@ static void rejoin_each_maintenance_id(
     for (unsigned slot = 0; slot < REG_MAINTENANCE_SLOTS; slot++) {
         visit(r, node, reg_maintenance_id(&id, service_id, slot), service_id);
     }
-    buf_reset(&id);
-    buf_add_str(&id, "_node_maintenance:");
-    buf_add_slice(&id, service_id);
-    stored_must(buf_ok(&id) ? 0 : E_NOMEM, "ID of a check");
-    visit(r, node, buf_slice(&id), service_id);
+    visit(r, node, reg_host_maintenance_id(&id, service_id), service_id);
     buf_fini(&id);
 }
 
@@ -255,15 +253,16 @@ static void rejoin_discard_deleted(struct reg *r,
 void rejoin_save_instance(struct reg *r, struct slice node, struct slice service_id)
 {
     struct reg_service service;
-    if (service_id.len > 0 && rows_find_service(r, node, service_id, &service) &&
-        rejoin_is_from_agent(&service) && handover_is_client_node(r, node)) {
+    if (r->feature_version < FEATURE_SAVED_CHECKS && service_id.len > 0 &&
+        rows_find_service(r, node, service_id, &service) && rejoin_is_from_agent(&service) &&
+        handover_is_client_node(r, node)) {
         rejoin_each_maintenance_id(r, node, service_id, rejoin_save_deleted);
     }
 }
 
 void rejoin_save_maintenance(struct reg *r, struct slice node, struct slice service_id)
 {
-    if (handover_is_client_node(r, node)) {
+    if (r->feature_version < FEATURE_SAVED_CHECKS && handover_is_client_node(r, node)) {
         rejoin_each_maintenance_id(r, node, service_id, rejoin_save_unseen);
     }
 }

@@ -1,8 +1,8 @@
 /* The state that a client agent's node gets back when the agent rejoins. For registry/ only.
  *
- * The node of a stopped agent is removed, and the agent later registers its instances again. Two
- * things are saved for that under the node's ID: maintenance checks, and the CreateIndex of each
- * instance, which decides whose routes and gateway settings apply. */
+ * The node of a stopped agent is removed, and the agent later registers its instances again. The
+ * CreateIndex of each instance is saved for that under the node's ID, because it decides whose
+ * routes and gateway settings apply. Before FEATURE_SAVED_CHECKS, maintenance is saved here too. */
 #ifndef REGISTRY_CATALOG_REJOIN_H_
 #define REGISTRY_CATALOG_REJOIN_H_
 

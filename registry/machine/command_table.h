@@ -8,6 +8,7 @@
 #include "registry/catalog/coord.h"
 #include "registry/catalog/move.h"
 #include "registry/catalog/owned.h"
+#include "registry/catalog/period.h"
 #include "registry/catalog/superseded.h"
 #include "registry/core/statehash.h"
 #include "registry/history/cluster_event.h"
@@ -62,6 +63,7 @@
     ROW(REG_CMD_SUPERSEDE, supersede, struct reg_supersede, reg_supersede_decode, apply_supersede, \
         .is_leader_only = true) \
     ROW(REG_CMD_SAVE_TTLS, ttls, struct reg_save_ttls, reg_save_ttls_decode, apply_save_ttls, ) \
+    ROW(REG_CMD_PERIOD, period, struct reg_period, reg_period_decode, apply_period, ) \
     ROW(REG_CMD_AUTOPILOT, autopilot, struct reg_autopilot_op, reg_autopilot_op_decode, \
         apply_autopilot, ) \
     ROW(REG_CMD_STATE_HASH, claim, struct state_claim, state_claim_decode, apply_state_hash, \

@@ -283,8 +283,10 @@ void restore_switch(struct reg *r,
         merge_catalog(&m);
         merge_locks(&m);
         restore_drop_lag(r);
+        merge_saved_checks(&m);
         merge_rehome(&m);
     }
+    buf_fini(&m.added);
     buf_fini(&m.servers);
     publish_restore(r, c, out);
 }

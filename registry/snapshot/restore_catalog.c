@@ -2,7 +2,7 @@
  *
  * Every node and instance of the previous state is live, however it was registered, and keeps
  * exactly its record and its checks. The exception is an instance that an earlier restore added and
- * whose checks are all still pending.
+ * whose checks are all still pending, unless an operator has put it into maintenance.
  *
  * An instance that only the archive has is a returning instance. Its checks become pending
  * (restore_pending.h). It is left out if clients could confuse it with a live instance. */
@@ -15,6 +15,7 @@
 #include "registry/catalog/owned_move.h"
 #include "registry/catalog/rejoin.h"
 #include "registry/catalog/restore_pending.h"
+#include "registry/catalog/saved_checks.h"
 #include "registry/catalog/write/addresses.h"
 #include "registry/catalog/write/announce.h"
 #include "registry/catalog/write/rows.h"
@@ -80,16 +81,21 @@ static void restored_check_announce(struct reg *r, const struct reg_check *c)
 struct check_counts {
     unsigned total; /* without maintenance */
     unsigned pending;
+    bool has_period; /* an operator has started it */
 };
 
 static struct check_counts count_checks(struct reg *r, struct slice node, struct slice service_id)
 {
-    struct check_counts counts = {0, 0};
+    struct check_counts counts = {.total = 0};
     struct buf ids = BUF_INIT;
     struct reg_check c;
     rows_instance_check_ids(r, node, service_id, &ids);
     for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
-        if (rows_find_check(r, node, rd_bytes(&it), &c) && !reg_is_maintenance(&c)) {
+        if (!rows_find_check(r, node, rd_bytes(&it), &c)) {
+            continue;
+        }
+        counts.has_period |= reg_maintenance_period(&c).len > 0;
+        if (!reg_is_maintenance(&c)) {
             counts.total++;
             counts.pending += awaits_result(&c);
         }
@@ -161,7 +167,8 @@ static void forget_pending_instances(const struct merge *m)
         last_node = node;
         last_id = id;
         const struct check_counts counts = count_checks(r, node, id);
-        if (counts.total > 0 && counts.pending == counts.total) {
+        if (counts.total > 0 && counts.pending == counts.total &&
+            (!counts.has_period || r->feature_version < FEATURE_SAVED_CHECKS)) {
             drop_instance(r, node, id, false);
         }
     }
@@ -458,18 +465,25 @@ static void admit_service(const struct merge *m, const struct reg_service *s)
     }
 }
 
-static void admit_restored_rows(const struct merge *m, enum table t, const struct merge_diff *d)
+static void admit_restored_rows(struct merge *m, enum table t, const struct merge_diff *d)
 {
     struct buf record = BUF_INIT;
+    struct reg_node node;
     struct reg_service service;
     struct reg_check check;
     for (struct rd it = rd_of(buf_slice(&d->restored)); rd_left(&it) > 0;) {
         if (!merge_copy_row(m, t, rd_bytes(&it), &record)) {
             continue; /* it was dropped with its instance */
         }
-        if (t == T_SERVICES) {
+        if (t == T_NODES) {
+            stored_must(reg_node_decode(buf_slice(&record), &node), "node");
+            buf_put_bytes(&m->added, node.name);
+            buf_put_bytes(&m->added, none);
+        } else if (t == T_SERVICES) {
             stored_must(reg_service_decode(buf_slice(&record), &service), "service");
             admit_service(m, &service);
+            buf_put_bytes(&m->added, service.node);
+            buf_put_bytes(&m->added, service.id);
         } else {
             stored_must(reg_check_decode(buf_slice(&record), &check), "check");
             admit_check(m, &check);
@@ -515,6 +529,7 @@ void merge_catalog(struct merge *m)
     keep_live_rows(m, T_NODES, &nodes);
     keep_live_rows(m, T_SERVICES, &services);
     keep_live_rows(m, T_CHECKS, &checks);
+    admit_restored_rows(m, T_NODES, &nodes);
     admit_restored_rows(m, T_CHECKS, &checks);
     admit_restored_rows(m, T_SERVICES, &services);
     if (checks.restored.len > 0) { /* aside_add() has made some of them pending */
@@ -526,6 +541,20 @@ void merge_catalog(struct merge *m)
     merge_diff_fini(&checks);
     merge_diff_fini(&services);
     merge_diff_fini(&nodes);
+}
+
+void merge_saved_checks(const struct merge *m)
+{
+    stored_must(buf_ok(&m->added) ? 0 : E_NOMEM, "list of instances");
+    for (struct rd it = rd_of(buf_slice(&m->added)); rd_left(&it) > 0;) {
+        const struct slice node = rd_bytes(&it);
+        const struct slice id = rd_bytes(&it);
+        if (id.len == 0) {
+            saved_checks_restore_node(m->r, node);
+        } else {
+            saved_checks_restore_instance(m->r, node, id);
+        }
+    }
 }
 
 /* ---- servers that only the archive has ---- */

@@ -17,6 +17,7 @@ struct merge {
     bool previous_lags; /* the previous state has range tombstones, which T_RANGE_TOMBSTONES still
                            holds */
     struct buf servers; /* node names of the live servers, as buf_put_bytes() writes them */
+    struct buf added;   /* likewise, the node and the ID of each added instance or node */
 };
 
 /* Directs all table access to the previous state, or back to the restored state. */
@@ -45,8 +46,11 @@ void merge_replicated_acls(const struct merge *m);
  * the live management tokens, so that the operator is not locked out. */
 void merge_revocations(const struct merge *m);
 /* restore_catalog.c: keeps the live nodes, instances and checks, and makes the checks of all other
- * instances pending. It fills @m->servers. */
+ * instances pending. It fills @m->servers and @m->added. */
 void merge_catalog(struct merge *m);
+/* restore_catalog.c: gives the added instances and nodes their saved maintenance. It needs no
+ * previous state. */
+void merge_saved_checks(const struct merge *m);
 /* restore_catalog.c: starts to move instances from servers that only the archive has to live
  * servers. It needs no previous state. */
 void merge_rehome(const struct merge *m);

@@ -8,6 +8,7 @@
 #include "registry/catalog/continuity/saved_ttl.h"
 #include "registry/catalog/move.h"
 #include "registry/catalog/owned.h"
+#include "registry/catalog/period.h"
 #include "registry/command.h"
 #include "registry/history/cluster_event.h"
 #include "registry/operator/migration.h"
@@ -84,6 +85,13 @@ static void try_one(uint8_t type, struct slice body)
                 reg_command_move(&again, &move);
             }
             break;
+        case REG_CMD_PERIOD: {
+            struct reg_period period;
+            if (reg_period_decode(body, &period) == 0) {
+                reg_command_period(&again, &period);
+            }
+            break;
+        }
         case REG_CMD_SAVE_TTLS: {
             struct reg_save_ttls ttls;
             if (reg_save_ttls_decode(body, &ttls) == 0) {

@@ -6,6 +6,7 @@
 
 #include "base/encoding.h"
 #include "registry/core/state.h"
+#include "registry/gc/live.h"
 #include "registry/storage/record_keys.h"
 
 size_t reg_ip_parse(struct slice text, uint8_t ip[IP_MAX])
@@ -64,6 +65,34 @@ void addresses_nodes_using(struct tx *tx, struct slice address, unsigned max, st
     addresses_prefix(&prefix, true, ip, n);
     addresses_list_nodes(cursor, &prefix, max, out);
     tx_cursor_free(cursor);
+}
+
+void addresses_cluster_owned(struct reg *r, struct slice address, unsigned max, struct buf *out)
+{
+    uint8_t ip[IP_MAX];
+    struct key prefix;
+    struct slice key;
+    struct slice at;
+    struct slice record;
+    struct reg_service service;
+    const size_t size = reg_ip_parse(address, ip);
+    if (size == 0) {
+        return;
+    }
+    addresses_prefix(&prefix, true, ip, size);
+    key_separator(&prefix);
+    struct live rows = live_begin(r->tx, T_ADDRESSES, key_slice(&prefix));
+    for (bool more = live_seek(&rows, rows.within, &key, &at); more && max > 0;
+         more = live_next(&rows, &key, &at)) {
+        if (tx_get(r->tx, T_SERVICES, at, &record) && reg_service_decode(record, &service) == 0 &&
+            service.origin == REG_ORIGIN_CLUSTER) {
+            buf_put_bytes(out, service.node);
+            buf_put_bytes(out, service.id);
+            max--;
+        }
+    }
+    live_end(&rows);
+    stored_must(buf_ok(out) ? 0 : E_NOMEM, "list of instances");
 }
 
 /* The key for a node, or with @id for a service. False: @address is no IP address. */

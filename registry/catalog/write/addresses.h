@@ -39,4 +39,9 @@ void addresses_rebuild(struct tx *tx);
 /* The same, in a transaction of its own, if @t has nodes but no table of addresses yet. */
 void addresses_ensure(struct tables *t);
 
+struct reg;
+/* Appends the node and the ID of up to @max cluster-owned instances at @address, each with
+ * buf_put_bytes(). */
+void addresses_cluster_owned(struct reg *r, struct slice address, unsigned max, struct buf *out);
+
 #endif
