@@ -672,6 +672,7 @@ const struct api_endpoint api_endpoints[] = {
      .authorize = AUTHORIZE_OWN,
      .write_params = "dry-run progress=",
      .flags = API_DC,
+     .get = maintenance_get,
      .put = maintenance_put},
     {.pattern = "/v1/x/deregister",
      .on_client = ON_CLIENT_FORWARDED,

@@ -4,19 +4,21 @@
  * (api/consul.md 3.5). A request that would change nothing proposes no command.
  *
  * In Consul, node maintenance applies to the caller's host, because its agent runs there. Here it
- * applies to each cluster-owned instance at the caller's address. If there is none, it applies to
- * this agent's node. */
+ * applies to the cluster-owned instances at the caller's address (host_maintenance.h). Only a
+ * caller on this agent's own host changes its node.
+ *
+ * With ?dry-run, both endpoints return their target in the terms of /v1/x/maintenance. */
 #include "registry/catalog/maintenance.h"
 
-#include "api/agent/identity.h"
+#include "api/agent/host_maintenance.h"
 #include "api/agent/target.h"
 #include "api/endpoints/common.h"
+#include "api/endpoints/ownership.h"
 #include "base/net/drain_reason.h"
+#include "base/text/json_emit.h"
+#include "registry/catalog/period.h"
 
-enum {
-    HOST_INSTANCES_MAX = 1024, /* that one request changes */
-    SHOWN_VALUE_MAX = 128      /* bytes of an invalid parameter in the error message */
-};
+enum { SHOWN_VALUE_MAX = 128 }; /* bytes of an invalid parameter in the error message */
 
 struct maintenance_kind {
     const char *check_prefix; /* the check ID is this text and the service ID */
@@ -31,7 +33,7 @@ static const char node_reason[] =
 
 static const struct maintenance_kind node_kind = {"_node_maintenance", node_check_name,
                                                   node_reason};
-static const struct maintenance_kind host_kind = {"_node_maintenance:", node_check_name,
+static const struct maintenance_kind host_kind = {REG_HOST_MAINTENANCE, node_check_name,
                                                   node_reason};
 static const struct maintenance_kind service_kind = {
     "_service_maintenance:", "Service Maintenance Mode",
@@ -53,6 +55,9 @@ static void maintenance_act_on_host(struct api_req *r, struct target_call *call)
 static bool maintenance_parse_enable(struct api_req *r, struct maintenance *maintenance)
 {
     struct slice value;
+    if (api_flag(r, "dry-run")) {
+        return true;
+    }
     if (!api_param(r, "enable", &value)) {
         api_reply_error(r, 400, "Missing value for enable: add ?enable=true or ?enable=false");
         return false;
@@ -132,12 +137,15 @@ static bool maintenance_is_placeholder(const struct reg_check *check)
 }
 
 /* Returns true if the request must replace or delete @stored, which has its check ID. A drain never
- * changes an operator's maintenance. It may use the ID of a period, which then gets another one. */
+ * changes an operator's maintenance. No request ends a period that has its own ID, and one that
+ * needs its check ID only moves it. */
 static bool maintenance_changes(const struct maintenance *maintenance,
                                 const struct reg_check *stored)
 {
     if (!maintenance->is_drain) {
-        return !maintenance->enable || maintenance_is_placeholder(stored);
+        return maintenance->enable
+                   ? maintenance_is_placeholder(stored)
+                   : stored->service_id.len == 0 || reg_maintenance_period(stored).len == 0;
     }
     if (reg_is_drain(stored)) {
         return !maintenance->enable || stored->origin == REG_ORIGIN_CATALOG;
@@ -146,39 +154,24 @@ static bool maintenance_changes(const struct maintenance *maintenance,
            (!reg_is_operator_maintenance(stored) || reg_maintenance_period(stored).len > 0);
 }
 
-/* Returns a warning if @target stays in maintenance without the check @check_id, or else if that
- * check is a period of x/maintenance. Otherwise returns NULL. */
+/* Returns a warning if @target stays in maintenance after the end of the agent API's period, which
+ * has the ID @check_id. Otherwise returns NULL. */
 static const char *maintenance_period_warning(struct reg_reader *reader,
                                               const struct target *target,
                                               struct slice check_id)
 {
     struct reg_iter it;
     struct reg_check check;
-    bool has_other_period = false;
-    bool host_is_in_maintenance = false;
+    bool stays = false;
     reg_instance_checks(reader, &it, target->node, target->id);
-    while (!has_other_period && reg_checks_next(&it, &check)) {
-        has_other_period =
-            reg_maintenance_period(&check).len > 0 && !slice_eq(check.check_id, check_id);
-        host_is_in_maintenance |= slice_starts(check.check_id, SLICE_LIT("_node_maintenance:")) &&
-                                  !slice_eq(check.check_id, check_id);
+    while (!stays && target->id.len > 0 && reg_checks_next(&it, &check)) {
+        stays = reg_maintenance_period(&check).len > 0 ||
+                (reg_is_host_maintenance(&check) && !slice_eq(check.check_id, check_id));
     }
     reg_iter_end(&it);
-    if (host_is_in_maintenance) {
-        return "the instance stays in maintenance, because its host is: end that in the console, "
-               "with /v1/x/maintenance and the Period \"node\", or with `rollcall maint -disable` "
-               "on that host";
-    }
-    if (has_other_period) {
-        return "the instance stays in maintenance, because it has another period: end that in the "
-               "console or with /v1/x/maintenance";
-    }
-    if (reg_check_find(reader, target->node, check_id, &check) &&
-        reg_maintenance_period(&check).len > 0) {
-        return "this ends a maintenance period that was started in the console or with "
-               "/v1/x/maintenance";
-    }
-    return NULL;
+    return stays ? "the instance stays in maintenance, because it has another period: `rollcall "
+                   "maint` lists and ends it"
+                 : NULL;
 }
 
 /* Returns true if the change that a client agent makes cannot reach the catalog yet. */
@@ -228,7 +221,7 @@ static bool maintenance_propose(struct api_req *r,
                               ? NULL
                               : maintenance_period_warning(r->reader, target, check_id);
     reg_read_end(r->reader);
-    if (maintenance_is_offline(r)) {
+    if (warning == NULL && maintenance_is_offline(r)) {
         warning =
             "this agent is disconnected from the servers, so lookups on other hosts change only "
             "when it reconnects";
@@ -251,6 +244,24 @@ static bool maintenance_propose(struct api_req *r,
     return true;
 }
 
+/* Responds to a dry run. @instance is NULL for a node or host. */
+static void maintenance_reply_target(struct api_req *r,
+                                     const char *scope_field,
+                                     struct slice scope,
+                                     const struct target *instance)
+{
+    struct buf *out = api_buf(r);
+    struct json j = json_to(out);
+    json_obj(&j);
+    json_put_str(&j, scope_field, scope);
+    if (instance != NULL) {
+        json_emit(&j, "Service:?,ID:?", J(instance->service), J(instance->id));
+    }
+    json_put_bool(&j, "Connected", !maintenance_is_offline(r));
+    json_obj_end(&j);
+    api_reply_json(r, buf_slice(out));
+}
+
 static void maintenance_act(struct api_req *r, struct target_call *call)
 {
     if (!maintenance_propose(r, call->state, &call->target)) {
@@ -266,6 +277,8 @@ static void maintenance_act_on_service(struct api_req *r, struct target_call *ca
     if (api_flag(r, "local") && call->target.match != TARGET_OWN &&
         !slice_ieq(call->target.node, handler_node(r))) {
         target_reply_missing(r, call);
+    } else if (api_flag(r, "dry-run")) {
+        maintenance_reply_target(r, "Node", call->target.node, &call->target);
     } else {
         maintenance_act(r, call);
     }
@@ -294,7 +307,8 @@ const struct target_operation agent_service_maintenance = {
 
 /* ---- Node maintenance ---- */
 
-/* Changes the host's instances from the current one on, and skips those that were deregistered. */
+/* Changes the host's instances from the current one on, and skips those that were deregistered.
+ * Only a cluster without FEATURE_SAVED_CHECKS needs that. */
 static void maintenance_act_on_host(struct api_req *r, struct target_call *call)
 {
     do {
@@ -309,45 +323,76 @@ static void maintenance_act_on_host(struct api_req *r, struct target_call *call)
     maintenance_finish(r, call->state);
 }
 
-/* Lists the instances at the caller's address. Returns false after responding with 400. */
-static bool maintenance_list_instances(struct api_req *r, struct maintenance *maintenance)
+/* Starts to change the maintenance of the caller's host. Returns false if the response is sent or
+ * a command is proposed. */
+static bool maintenance_begin_host(struct api_req *r,
+                                   struct target_call *call,
+                                   struct host_usage usage)
 {
-    if (!r->server->cluster_owned) {
-        return true;
-    }
-    struct buf *ids = api_buf(r);
-    reg_read_begin(r->reader);
-    const bool has_more = reg_owned_ids_at(r->reader, api_client(r), HOST_INSTANCES_MAX, ids);
-    reg_read_end(r->reader);
-    if (has_more) {
-        api_reply_error(r, 400, "More than %d services have your address: specify each by its ID",
-                        HOST_INSTANCES_MAX);
+    struct maintenance *maintenance = call->state;
+    struct buf *text = api_buf(r);
+    if (!host_maintenance_allowed(r, api_client(r), usage)) {
         return false;
     }
-    maintenance->remaining = rd_of(buf_slice(ids));
-    return true;
+    if (reg_reader_feature_version(r->reader) < FEATURE_SAVED_CHECKS) {
+        reg_read_begin(r->reader);
+        (void)reg_owned_ids_at(r->reader, api_client(r), REG_HOST_INSTANCES_MAX,
+                               text); /* allowed */
+        reg_read_end(r->reader);
+        maintenance->remaining = rd_of(buf_slice(text));
+        maintenance->kind = &host_kind;
+        (void)maintenance_next_instance(call); /* without one, the empty ID finds no target */
+        return true;
+    }
+    if (!maintenance->enable && !usage.has_maintenance) {
+        maintenance_finish(r, maintenance);
+        return false;
+    }
+    const struct slice reason = api_value(r, "reason");
+    reg_command_period(
+        text, &(struct reg_period){
+                  .verb = maintenance->enable ? REG_PERIOD_START_HOST : REG_PERIOD_END_HOST,
+                  .scope = api_client(r),
+                  .reason = reason.len > 0 ? reason : slice_str(node_reason)});
+    api_log_as(r, maintenance->enable ? "Entered maintenance mode" : "Left maintenance mode",
+               "host", api_client(r));
+    api_propose(r, text, handler_on_empty);
+    return false;
 }
 
 /* Decides between the caller's host and this agent's node. That needs a current store, so it
- * runs after the barrier, in the first attempt. Returns false after responding. */
+ * runs after the barrier, in the first attempt. Returns false if nothing is left to do. */
 static bool maintenance_select_kind(struct api_req *r, struct target_call *call)
 {
     struct maintenance *maintenance = call->state;
     if ((r->has_passed_barrier && handler_refuse_duplicate_name(r)) ||
-        !maintenance_parse_enable(r, maintenance) || !maintenance_list_instances(r, maintenance)) {
+        !maintenance_parse_enable(r, maintenance)) {
         return false;
     }
-    if (maintenance_next_instance(call)) {
-        maintenance->kind = &host_kind;
-        return true;
+    const struct slice client = api_client(r);
+    const bool is_dry_run = api_flag(r, "dry-run");
+    const struct host_usage usage =
+        r->server->cluster_owned ? host_maintenance_usage(r, client) : (struct host_usage){0};
+    const bool is_known_host = usage.n_instances > 0 || usage.has_saved_periods;
+    if (is_known_host && !is_dry_run) {
+        return maintenance_begin_host(r, call, usage);
     }
-    if (!api_allowed(r, ACL_NODE, handler_node(r), ACL_WRITE)) {
+    if (is_known_host) {
+        maintenance_reply_target(r, "Host", client, NULL);
+    } else if (ownership_is_cluster_address(r, client)) {
+        api_reply_error(r, 400,
+                        "No instance has your address %.*s, and a request from another host does "
+                        "not change this server's node: select a node with `rollcall maint -node`",
+                        SLICE_ARGS(client));
+    } else if (!api_allowed(r, ACL_NODE, handler_node(r), is_dry_run ? ACL_READ : ACL_WRITE)) {
         return false;
+    } else if (is_dry_run) {
+        maintenance_reply_target(r, "Node", handler_node(r), NULL);
+    } else {
+        maintenance->kind = &node_kind;
+        call->target.node = handler_node(r);
     }
-    identity_advise_server_node(r);
-    maintenance->kind = &node_kind;
-    call->target.node = handler_node(r);
-    return true;
+    return maintenance->kind != NULL;
 }
 
 static void maintenance_act_on_node(struct api_req *r, struct target_call *call)

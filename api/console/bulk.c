@@ -10,6 +10,7 @@
 #include "base/text/json_emit.h"
 #include "registry/catalog/condition.h"
 #include "registry/catalog/service_names.h"
+#include "registry/catalog/shared_id.h"
 #include "registry/query/members.h"
 #include "registry/query/visibility.h"
 
@@ -17,6 +18,7 @@ static const struct decode_field request_fields[] = {
     DECODE_FIELD("Service", STR, struct bulk_request, service),
     DECODE_FIELD("IDs", STRS, struct bulk_request, ids),
     DECODE_FIELD("Node", STR, struct bulk_request, node),
+    DECODE_FIELD("Host", STR, struct bulk_request, host),
     DECODE_FIELD("Enable", BOOL, struct bulk_request, enable),
     DECODE_FIELD("Reason", TEXT, struct bulk_request, reason),
     DECODE_FIELD("Until", STR, struct bulk_request, until),
@@ -64,16 +66,19 @@ struct bulk *bulk_begin(struct api_req *r, bool accepts_node)
         bulk->n_ids++;
     }
     qsort(bulk->ids, bulk->n_ids, sizeof *bulk->ids, slice_order);
-    const bool is_for_node = accepts_node && bulk->in.service.len == 0 && bulk->in.node.len > 0 &&
-                             slice_is(bulk->in.period, "agent");
+    const bool is_for_node =
+        accepts_node && bulk->in.service.len == 0 &&
+        (bulk->in.node.len > 0) != (bulk->in.host.len > 0) &&
+        (slice_is(bulk->in.period, "agent") || slice_is(bulk->in.period, "node"));
     if (bulk->in.service.len == 0 && !is_for_node) {
         api_reply_error(r, 400, "Missing Service: specify the name of the service");
     } else if (bulk->in.until.len > 0 && date_parse(bulk->in.until, &bulk->until_ns) != 0) {
         api_reply_error(r, 400, "Invalid Until: must be a time such as 2026-01-31T14:00:00Z");
     } else if (bulk->in.since.len > 0 && !bulk->in.undo) {
         api_reply_error(r, 400, "Invalid Since: it requires Undo");
-    } else if (is_for_node ? api_allowed(r, ACL_NODE, bulk->in.node, ACL_WRITE)
-                           : api_allowed(r, ACL_SERVICE, bulk->in.service, ACL_WRITE)) {
+    } else if (is_for_node
+                   ? bulk->in.host.len > 0 || api_allowed(r, ACL_NODE, bulk->in.node, ACL_WRITE)
+                   : api_allowed(r, ACL_SERVICE, bulk->in.service, ACL_WRITE)) {
         return bulk;
     }
     return NULL;
@@ -92,6 +97,9 @@ void bulk_parse_since(struct api_req *r)
 bool bulk_selects(const struct bulk *bulk, const struct reg_service *s)
 {
     return (bulk->in.node.len == 0 || slice_ieq(bulk->in.node, s->node)) &&
+           (bulk->in.host.len == 0 ||
+            (s->origin == REG_ORIGIN_CLUSTER &&
+             (slice_ieq(bulk->in.host, s->address) || reg_same_ip(bulk->in.host, s->address)))) &&
            (reg_list_absent(bulk->in.ids) ||
             bsearch(&s->id, bulk->ids, bulk->n_ids, sizeof *bulk->ids, slice_order) != NULL);
 }
@@ -134,6 +142,23 @@ void bulk_plan_each(struct api_req *r,
                              "The request matches more than %d instances: select fewer with IDs",
                              BULK_MAX);
     }
+}
+
+void bulk_plan_check(struct api_req *r, const struct reg_check *check, bool counted)
+{
+    struct bulk *bulk = bulk_of(r);
+    struct reg_txn_op op = {.kind = REG_TXN_CHECK, .verb = REG_TXN_SET, .check = *check};
+    op.check.modify_index = bulk_replaced_check(bulk, r->reader, check);
+    bulk->write.growth += (int64_t)check->notes.len;
+    write_plan_add(&bulk->write.plan, &op, 1, counted);
+}
+
+void bulk_plan_period(struct bulk *bulk, const struct reg_period *period)
+{
+    struct buf command = BUF_INIT;
+    reg_command_period(&command, period);
+    write_plan_add_command(&bulk->write.plan, &command, 0);
+    buf_fini(&command);
 }
 
 void bulk_plan_delete(struct api_req *r, const struct reg_txn_op *op, bool counted)
@@ -191,6 +216,8 @@ void bulk_apply(struct api_req *r, const char *log_sentence)
     bulk->write.recovery = "To finish, repeat the request.";
     if (bulk->in.service.len > 0) {
         api_log_as(r, log_sentence, "service", bulk->in.service);
+    } else if (bulk->in.host.len > 0) {
+        api_log_as(r, log_sentence, "host", bulk->in.host);
     } else {
         api_log_as(r, log_sentence, "node", bulk->in.node);
     }

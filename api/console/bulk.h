@@ -5,6 +5,7 @@
 
 #include "api/steps/stepped_write.h"
 #include "base/text/json_array.h"
+#include "registry/catalog/period.h"
 #include "registry/core/age.h"
 
 enum { BULK_MAX = 10000 }; /* instances in one action; restoring instances has no such limit */
@@ -14,6 +15,7 @@ struct bulk_request {
     struct slice service;
     struct reg_list ids; /* absent: all instances */
     struct slice node;   /* empty: all nodes. An ID is unique only within a node */
+    struct slice host;   /* empty: all addresses; it selects only cluster-owned instances */
     bool enable;
     struct slice reason, until, duration;
     struct slice period; /* limits the end of maintenance, or an undo, to this period */
@@ -57,8 +59,8 @@ static inline struct bulk *bulk_of(const struct api_req *r)
 }
 
 /* Decodes and authorizes the request. Returns NULL if it has sent an error response. With
- * @accepts_node, a request with Node and the Period "agent" may omit Service, and then needs
- * node:write. */
+ * @accepts_node, a request with the Period "node" or "agent" may have Node in place of Service, and
+ * then needs node:write. It may also have Host, which the caller must authorize. */
 struct bulk *bulk_begin(struct api_req *r, bool accepts_node);
 /* Sets since_index, or refuses the write. Call it outside a read transaction. */
 void bulk_parse_since(struct api_req *r);
@@ -70,6 +72,9 @@ bool bulk_selects(const struct bulk *bulk, const struct reg_service *s);
  * for more than BULK_MAX. */
 void bulk_plan_each(struct api_req *r,
                     bool (*plan)(struct api_req *r, const struct reg_service *s, bool visible));
+/* Plans the write of a check. @counted adds it to the number of changes. */
+void bulk_plan_check(struct api_req *r, const struct reg_check *check, bool counted);
+void bulk_plan_period(struct bulk *bulk, const struct reg_period *period);
 /* Plans the deletion of an instance or a check. @counted adds it to the number of changes. */
 void bulk_plan_delete(struct api_req *r, const struct reg_txn_op *op, bool counted);
 /* Returns the ModifyIndex of the check that @check would replace, or 0. Refuses the write if that

@@ -12,6 +12,7 @@
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/restored_check.h"
+#include "registry/catalog/saved_checks.h"
 #include "registry/catalog/superseded.h"
 #include "registry/history/changelog.h"
 #include "registry/query/members.h"
@@ -162,10 +163,12 @@ static void plan_instance(struct restore *p,
 {
     struct bulk *bulk = p->bulk;
     struct reg_iter it;
+    const bool is_saved =
+        reg_saved_checks_exist(p->now, &s); /* its maintenance returns by itself */
     s.modify_index = 0;
     add_op(p, (struct reg_txn_op){.kind = REG_TXN_SERVICE, .service = s});
     reg_changelog_read_before(log);
-    add_instance_checks(p, old, s.node, true);
+    add_instance_checks(p, old, s.node, !is_saved);
     if (p->group.len == 1) {
         /* Some clients deregister their checks first. Without them the instance would be healthy.
          */
@@ -173,7 +176,7 @@ static void plan_instance(struct restore *p,
         add_instance_checks(p, old, s.node, false);
     }
     reg_host_checks(p->now, &it, &s);
-    bulk->n_restored_healthy += !reg_checks_bar(&it, false) && p->group.len == 1 &&
+    bulk->n_restored_healthy += !reg_checks_bar(&it, false) && p->group.len == 1 && !is_saved &&
                                 !find_fact(p, NODE_UNHEALTHY, s.node, SLICE_LIT(""), false);
     finish_group(p, 1);
     if (bulk->dry_run) {

@@ -1,6 +1,30 @@
 /* PUT /v1/x/deregister: deregisters instances of a service, or with Undo restores them. */
 #include "api/console/bulk.h"
 #include "api/console/handlers.h"
+#include "registry/catalog/maintenance.h"
+#include "registry/catalog/saved_checks.h"
+#include "registry/catalog/shared_id.h"
+
+/* Plans the end of the periods that the deregistration of @s will have saved. */
+static void plan_end_of_periods(struct api_req *r, const struct reg_service *s)
+{
+    struct reg_iter it;
+    struct reg_check check;
+    bool has_period = false;
+    reg_instance_checks(r->reader, &it, s->node, s->id);
+    while (!has_period && reg_checks_next(&it, &check)) {
+        has_period = reg_is_operator_maintenance(&check);
+    }
+    reg_iter_end(&it);
+    if (has_period && reg_reader_feature_version(r->reader) >= FEATURE_SAVED_CHECKS) {
+        const struct reg_scope scope = reg_scope_of(s);
+        bulk_plan_period(bulk_of(r),
+                         &(struct reg_period){.verb = REG_PERIOD_END_SAVED,
+                                              .is_host = scope.is_host,
+                                              .scope = scope.name,
+                                              .service_id = shared_id_plain(s->id, s->address)});
+    }
+}
 
 static bool plan_deregistration(struct api_req *r, const struct reg_service *s, bool visible)
 {
@@ -12,6 +36,7 @@ static bool plan_deregistration(struct api_req *r, const struct reg_service *s, 
                                   .verb = REG_TXN_DELETE,
                                   .service = {.origin = s->origin, .node = s->node, .id = s->id}};
     bulk_plan_delete(r, &op, visible);
+    plan_end_of_periods(r, s);
     if (visible) {
         json_str(&bulk->listed, s->id);
     }

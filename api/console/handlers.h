@@ -23,6 +23,7 @@ void complete_find(struct api_req *r, struct api_resource *res);
 void complete_render(struct api_req *r, struct buf *out);
 void kv_search_find(struct api_req *r, struct api_resource *res);
 void kv_search_render(struct api_req *r, struct buf *out);
+void maintenance_get(struct api_req *r);
 void maintenance_put(struct api_req *r);
 void deregister_put(struct api_req *r);
 

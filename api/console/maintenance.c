@@ -5,8 +5,8 @@
  * three parts find it for a client that sends only the X-Rollcall-Undo-Index, or only the same IDs
  * and Node again.
  *
- * The Period "agent" is the agent API's period, which `rollcall maint` changes here for other
- * nodes. Without Service, it is the maintenance of the node.
+ * Two periods have fixed IDs, and are shared by their callers: "agent" is that of the agent API,
+ * and "maint" that of `rollcall maint`. maintenance_scope.c has the requests without Service.
  *
  * On the node of a client agent a new check belongs to the catalog, because the agent removes agent
  * checks that it does not know. */
@@ -17,6 +17,7 @@
 
 #include "api/console/bulk.h"
 #include "api/console/handlers.h"
+#include "api/console/maintenance_scope.h"
 #include "api/endpoints/common.h"
 #include "base/clock.h"
 #include "base/duration.h"
@@ -24,15 +25,13 @@
 #include "base/rand.h"
 #include "base/text/json_emit.h"
 #include "registry/catalog/condition.h"
+#include "registry/catalog/saved_checks.h"
 #include "registry/catalog/service_names.h"
+#include "registry/catalog/shared_id.h"
 #include "registry/history/changelog.h"
 #include "registry/history/history.h"
 #include "registry/query/members.h"
 #include "registry/query/visibility.h"
-
-#define DEFAULT_REASON(noun)                     \
-    "Maintenance mode is enabled for this " noun \
-    ", but no reason was provided. This is a default message."
 
 enum {
     PREVIEW_PERIODS_MAX = 32,
@@ -61,15 +60,6 @@ static bool period_ends_before(const struct api_req *r,
                                        reg_maintenance_end_ns(b, now));
 }
 
-static void plan_check(struct api_req *r, const struct reg_check *check, bool counted)
-{
-    struct bulk *bulk = bulk_of(r);
-    struct reg_txn_op op = {.kind = REG_TXN_CHECK, .verb = REG_TXN_SET, .check = *check};
-    op.check.modify_index = bulk_replaced_check(bulk, r->reader, check);
-    bulk->write.growth += (int64_t)check->notes.len;
-    write_plan_add(&bulk->write.plan, &op, 1, counted);
-}
-
 /* Refuses the write if @added would displace a period, unless it only renews that period. */
 static void require_slot(struct api_req *r, const struct reg_check *added)
 {
@@ -91,6 +81,24 @@ static void require_slot(struct api_req *r, const struct reg_check *added)
 
 /* ---- starting ---- */
 
+/* Returns true if @s has the shared period of the request, and that does not end earlier. */
+static bool has_shared_period(struct api_req *r, const struct reg_service *s)
+{
+    const struct bulk *bulk = bulk_of(r);
+    struct reg_iter it;
+    struct reg_check old;
+    bool found = false;
+    reg_instance_checks(r->reader, &it, s->node, s->id);
+    while (!found && reg_checks_next(&it, &old)) {
+        found =
+            reg_is_operator_maintenance(&old) &&
+            slice_eq(reg_maintenance_selector(&old), bulk->in.period) &&
+            !reg_maintenance_ends_before(reg_maintenance_end_ns(&old, bulk->now), bulk->until_ns);
+    }
+    reg_iter_end(&it);
+    return found;
+}
+
 static bool plan_enable(struct api_req *r, const struct reg_service *s, bool visible)
 {
     struct bulk *bulk = bulk_of(r);
@@ -99,38 +107,38 @@ static bool plan_enable(struct api_req *r, const struct reg_service *s, bool vis
         rand_bytes(&random, sizeof random);
         bulk->started_period = slice_str(handler_printf(
             r, "%" PRIu64 "%s%s-%08" PRIx32, bulk->index, bulk->selection, bulk->caller, random));
+    } else if (slice_is(bulk->in.period, "maint")) {
+        bulk->started_period = bulk->in.period;
+    }
+    if (bulk->in.period.len > 0 && has_shared_period(r, s)) {
+        return true;
     }
     struct buf *definition = api_buf(r);
     reg_maintenance_define(definition, bulk->until_ns, bulk->deadline, bulk->started_period);
     const struct slice id = reg_maintenance_id(api_buf(r), s->id, 0);
     struct reg_check old;
-    /* The agent API's period has one check, which keeps the later end. */
     const bool replaces =
         bulk->started_period.len == 0 && reg_check_find(r->reader, s->node, id, &old);
-    if (replaces && slice_eq(old.service_id, s->id) && reg_is_operator_maintenance(&old) &&
-        reg_maintenance_period(&old).len == 0 &&
-        !reg_maintenance_ends_before(reg_maintenance_end_ns(&old, bulk->now), bulk->until_ns)) {
-        return true;
-    }
     /* A client agent that has ended its drain would remove a check that it owns. */
     const bool takes_over = replaces && reg_is_drain(&old);
     const bool by_agent = reg_node_is_client_agent(r->reader, s->node)
                               ? replaces && !takes_over && reg_origin_is_agent(old.origin)
                               : reg_origin_is_agent(s->origin);
-    const struct reg_check check = {
-        .node = s->node,
-        .check_id = id,
-        .name = SLICE_LIT("Service Maintenance Mode"),
-        .status = SLICE_LIT("critical"),
-        .notes = bulk->in.reason.len > 0 ? bulk->in.reason : SLICE_LIT(DEFAULT_REASON("service")),
-        .type = SLICE_LIT("maintenance"),
-        .definition = buf_slice(definition),
-        .service_id = s->id,
-        .origin = by_agent ? REG_ORIGIN_AGENT : REG_ORIGIN_CATALOG};
-    if (bulk->in.period.len == 0) {
+    const struct reg_check check = {.node = s->node,
+                                    .check_id = id,
+                                    .name = SLICE_LIT("Service Maintenance Mode"),
+                                    .status = SLICE_LIT("critical"),
+                                    .notes = bulk->in.reason.len > 0
+                                                 ? bulk->in.reason
+                                                 : SLICE_LIT(MAINTENANCE_DEFAULT_REASON("service")),
+                                    .type = SLICE_LIT("maintenance"),
+                                    .definition = buf_slice(definition),
+                                    .service_id = s->id,
+                                    .origin = by_agent ? REG_ORIGIN_AGENT : REG_ORIGIN_CATALOG};
+    if (bulk->started_period.len > 0) {
         require_slot(r, &check);
     }
-    plan_check(r, &check, visible);
+    bulk_plan_check(r, &check, visible);
     if (!buf_ok(definition)) {
         stepped_write_refuse(&bulk->write, 503, "Out of memory while planning the maintenance");
     }
@@ -145,13 +153,9 @@ static struct reg_changelog *open_history(struct api_req *r,
                                           unsigned number,
                                           struct buf *id)
 {
-    if (number < REG_MAINTENANCE_SLOTS) {
-        (void)reg_maintenance_id(id, s->id, number); /* it returns the content of @id */
-    } else {
-        buf_reset(id);
-        buf_printf(id, "_node_maintenance:%.*s", SLICE_ARGS(s->id));
-    }
-    return reg_changelog_of(r->reader, REG_KIND_CHECK, s->node, buf_slice(id));
+    return reg_changelog_of(r->reader, REG_KIND_CHECK, s->node,
+                            number < REG_MAINTENANCE_SLOTS ? reg_maintenance_id(id, s->id, number)
+                                                           : reg_host_maintenance_id(id, s->id));
 }
 
 /* Returns true if @change is the leader's removal of a period that was over. */
@@ -211,7 +215,7 @@ static bool resume_check(struct api_req *r,
     if (is_period) {
         require_slot(r, &check);
     }
-    plan_check(r, &check, counted);
+    bulk_plan_check(r, &check, counted);
     return true;
 }
 
@@ -353,6 +357,28 @@ static bool plan_disable(struct api_req *r, const struct reg_service *s, bool vi
     return true;
 }
 
+/* Plans the end of the saved period @check, if the request names it or its caller has started it.
+ */
+static bool plan_disable_saved(void *arg, bool is_host, const struct reg_check *check)
+{
+    struct api_req *r = arg;
+    const struct bulk *bulk = bulk_of(r);
+    struct shared_id_text storage;
+    struct reg_service target = {.node = check->node, .id = check->service_id};
+    if (is_host) {
+        target = (struct reg_service){
+            .origin = REG_ORIGIN_CLUSTER, .address = check->node, .id = check->service_id};
+    }
+    bool is_selected = bulk_selects(bulk, &target);
+    target.id = shared_id_format((struct shared_id){target.id, target.address}, &storage);
+    is_selected |= target.id.len > 0 && bulk_selects(bulk, &target);
+    if (is_selected && slice_ieq(check->service_name, bulk->in.service) &&
+        match_of(r, check) == (bulk->in.period.len > 0 ? MATCH_ANY : MATCH_CALLER)) {
+        maintenance_scope_end_saved(r, is_host, check);
+    }
+    return bulk->n_matched <= BULK_MAX;
+}
+
 /* ---- previews ---- */
 
 static enum bulk_effect maintenance_effect(struct api_req *r, const struct reg_service *s)
@@ -451,73 +477,6 @@ static void write_periods(struct api_req *r, struct json *j)
     reg_iter_end(&it);
 }
 
-/* ---- nodes ---- */
-
-static void warn_of_cluster_owned(struct api_req *r, struct slice node)
-{
-    struct reg_iter it;
-    struct reg_service s;
-    bool found = false;
-    reg_node_services(r->reader, &it, node);
-    while (!found && reg_instances_next(&it, &s)) {
-        found = s.origin == REG_ORIGIN_CLUSTER && reg_instance_is_visible(r->acl, s.name, s.node);
-    }
-    reg_iter_end(&it);
-    if (found) {
-        api_set_header(r, "X-Definition-Warnings",
-                       SLICE_LIT("the node's cluster-owned instances stay in lookups, because they "
-                                 "run on other machines: enable maintenance for each instance"));
-    }
-}
-
-/* Plans the change of @node's maintenance check. Call it in a read transaction. */
-static void plan_node_maintenance(struct api_req *r, struct slice node)
-{
-    struct bulk *bulk = bulk_of(r);
-    const struct slice id = SLICE_LIT("_node_maintenance");
-    struct reg_check old;
-    const bool exists = reg_check_find(r->reader, node, id, &old);
-    if (exists && old.service_id.len > 0) {
-        stepped_write_require(&bulk->write, ACL_SERVICE, old.service_name);
-    }
-    if (!bulk->in.enable) {
-        if (exists) {
-            const struct reg_txn_op end = reg_maintenance_end_op(&old);
-            write_plan_add(&bulk->write.plan, &end, 1, true);
-        }
-        return;
-    }
-    warn_of_cluster_owned(r, node);
-    if (exists && old.service_id.len == 0 && slice_is(old.status, "critical") &&
-        reg_maintenance_until(&old) == 0) {
-        return;
-    }
-    const struct reg_check check = {
-        .node = node,
-        .check_id = id,
-        .name = SLICE_LIT("Node Maintenance Mode"),
-        .status = SLICE_LIT("critical"),
-        .notes = bulk->in.reason.len > 0 ? bulk->in.reason : SLICE_LIT(DEFAULT_REASON("node")),
-        .type = SLICE_LIT("maintenance"),
-        .origin = reg_node_is_server(r->reader, node) ? REG_ORIGIN_AGENT : REG_ORIGIN_CATALOG};
-    plan_check(r, &check, true);
-}
-
-static void change_node_maintenance(struct api_req *r)
-{
-    struct bulk *bulk = bulk_of(r);
-    struct reg_node node;
-    reg_read_begin(r->reader);
-    bulk->index = reg_read_index(r->reader);
-    if (reg_node_find(r->reader, bulk->in.node, &node)) {
-        plan_node_maintenance(r, node.name);
-    } else {
-        stepped_write_refuse(&bulk->write, 404, "Unknown node \"%.*s\"", SLICE_ARGS(bulk->in.node));
-    }
-    reg_read_end(r->reader);
-    bulk_apply(r, bulk->in.enable ? "Entered maintenance mode" : "Left maintenance mode");
-}
-
 /* ---- the request ---- */
 
 static void hash_selection(struct bulk *bulk)
@@ -574,10 +533,17 @@ static void change_maintenance(struct api_req *r)
     reg_maintenance_deadline(deadline, bulk->until_ns, bulk->now);
     bulk->deadline = buf_slice(deadline);
     bulk_parse_since(r);
-    if (in->enable) {
+    if (in->service.len == 0) {
+        maintenance_scope_change(r);
+    } else if (in->enable) {
         bulk_plan_each(r, in->undo ? plan_resume : plan_enable);
         bulk_apply(r, "Entered maintenance mode");
     } else {
+        reg_read_begin(r->reader);
+        reg_saved_checks_each(r->reader, (struct reg_scope){false, in->node}, plan_disable_saved,
+                              r);
+        reg_saved_checks_each(r->reader, (struct reg_scope){true, in->host}, plan_disable_saved, r);
+        reg_read_end(r->reader);
         bulk_plan_each(r, plan_disable);
         bulk_apply(r, "Left maintenance mode");
     }
@@ -612,17 +578,17 @@ void maintenance_put(struct api_req *r)
     }
     hash_selection(bulk);
     hash_caller(bulk, api_author(r));
-    const bool starts_named = bulk->in.period.len > 0 && bulk->in.enable && !bulk->in.undo;
     const bool is_for_node = bulk->in.service.len == 0;
-    if (starts_named && !slice_is(bulk->in.period, "agent")) {
+    const bool starts_named =
+        !is_for_node && bulk->in.period.len > 0 && bulk->in.enable && !bulk->in.undo;
+    const bool is_agent_period = slice_is(bulk->in.period, "agent");
+    if (starts_named && !is_agent_period && !slice_is(bulk->in.period, "maint")) {
         api_reply_error(r, 400, "Invalid Period: omit it, because the server names a new period");
-    } else if (starts_named && bulk->until_ns != 0) {
+    } else if (starts_named && is_agent_period && bulk->until_ns != 0) {
         api_reply_error(r, 400, "Invalid %s: the period \"agent\" has no end time",
                         bulk->in.until.len > 0 ? "Until" : "Duration");
     } else if (is_for_node && (bulk->dry_run || bulk->in.undo || !reg_list_absent(bulk->in.ids))) {
         api_reply_error(r, 400, "Missing Service: IDs, Undo and dry-run require it");
-    } else if (is_for_node) {
-        api_await_fresh(r, false, change_node_maintenance);
     } else if (bulk->dry_run) {
         bulk->extend_preview = write_periods;
         bulk_parse_since(r);

@@ -320,11 +320,10 @@ static void fix_maintenance(struct api_req *r,
 {
     if (check->service_id.len > 0) {
         out->fix = "Disable maintenance mode for the instance.";
-        const char *body = handler_printf(
-            r, "{\"Service\":%s,\"IDs\":[%s],\"Node\":%s,\"Period\":%s,\"Enable\":false}",
-            json_quote(r, check->service_name), json_quote(r, check->service_id),
-            json_quote(r, check->node), json_quote(r, reg_maintenance_selector(check)));
-        out->command = curl_put(r, "/v1/x/maintenance", body);
+        out->command =
+            handler_printf(r, "rollcall maint -disable -service=%s -node=%s -period=%s",
+                           remedy_quote(r, check->service_id), remedy_quote(r, check->node),
+                           remedy_quote(r, reg_maintenance_selector(check)));
     } else if (check->origin == REG_ORIGIN_CATALOG &&
                !slice_is(check->check_id, "_node_maintenance")) {
         out->fix = "Disable maintenance mode for the node.";
