@@ -143,7 +143,7 @@ def test_maint_lists_the_maintenance_of_a_host(server):
     node.put("/v1/agent/maintenance?enable=true&reason=kernel", source=host)
     listed = node.output("maint")
     assert "ID:     web" in listed and "ID:     db" in listed
-    assert listed.count("Reason: kernel") == listed.count("all instances of its host") == 2
+    assert listed.count("all instances of its host") == 2 and f"Host:\n  Name:   {host}" in listed
 
 
 def test_maint_names_the_ways_to_end_the_maintenance_of_a_host(server):
@@ -152,13 +152,13 @@ def test_maint_names_the_ways_to_end_the_maintenance_of_a_host(server):
     node.put(REGISTER, {"Name": "web", "Address": host}, source=host)
     node.put("/v1/agent/maintenance?enable=true", source=host)
     for flags in ([], [f"-node={node.name}"]):
-        warning = node.output("maint", "-disable", "-service=web", *flags)
-        assert "because its host is" in warning and 'the Period "node"' in warning
+        error = node.output("maint", "-disable", "-service=web", *flags, status=1)
+        assert f"maint -disable -host='{host}'" in error
     response = node.request("PUT", "/v1/agent/service/maintenance/web?enable=false", source=host)
-    assert 'the Period "node"' in response.headers["X-Definition-Warnings"]
+    assert "stays in maintenance" in response.headers["X-Definition-Warnings"]
     assert not passing(node)
     node.put("/v1/x/maintenance", {"Service": "web", "Period": "node", "Enable": False})
-    assert passing(node)
+    assert passing(node) and node.output("maint") == ""
 
 
 def test_other_nodes_need_the_permissions_of_local_maintenance(server):
@@ -234,9 +234,7 @@ def test_maintenance_outlasts_the_client_agent(server, client_agent, target):
     agent.put("/v1/agent/leave")
     agent.wait_exit()
     until("the node's removal", lambda: not checks(leader, agent))
-    if target:
-        error = leader.output("maint", "-disable", *remote, status=1)
-        assert "returns with its maintenance" in error
+    assert "it returns in maintenance" in leader.output("maint")
     restart()
     assert passing(leader) == passing(agent) == []
     assert agent.request("GET", "/v1/agent/health/service/id/web").status == 503

@@ -224,7 +224,7 @@ def test_maintenance_that_starts_during_the_drain_survives(
     agent.output("maint", "-enable", f"-service={instance}", "-reason=disk")
     run.signal()
     assert run.wait() == 0
-    until("the operator's reason", lambda: maintenance_reasons(node) == ["disk"])
+    until("the operator's reason", lambda: "disk" in maintenance_reasons(node))
 
 
 @pytest.mark.parametrize("through_agent", [False, True])

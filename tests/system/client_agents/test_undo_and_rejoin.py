@@ -159,7 +159,7 @@ def test_maintenance_ends_from_either_side(leader, agent):
     path = "/v1/agent/service/maintenance/web?enable="
     register(agent, "web")
     wait_synced(agent)
-    maintain(leader)
+    maintain(leader, Period="agent")
     agent.put(path + "false")
     assert MAINTENANCE not in checks(leader, agent)
 
@@ -172,7 +172,7 @@ def test_maintenance_ends_from_either_side(leader, agent):
     start(agent)
     assert set(checks(leader, agent)) == {"serfHealth", "service:web", "service:other"}
 
-    maintain(leader)
+    maintain(leader, Period="agent")
     assert MAINTENANCE in str(agent.get("/v1/health/checks/web"))
     leader.stop()
     wait_connected(agent, False)
@@ -203,7 +203,7 @@ def test_agent_endpoints_show_maintenance_from_the_console(leader, agent):
 
 
 @pytest.mark.ci
-def test_catalog_entries_last_as_long_as_the_node(leader, client_agent):
+def test_returning_agent_needs_the_tokens_of_its_instances(leader, client_agent):
     agent = client_agent(leader, name="host", acl=True, config={"leave_on_terminate": False})
     token = leader.create_token('service "web" { policy = "write" }')
     agent.put("/v1/agent/service/register", {"Name": "web"}, token=token)
@@ -217,7 +217,7 @@ def test_catalog_entries_last_as_long_as_the_node(leader, client_agent):
     leave(leader, agent)
     agent.start()
     until("the rejection", lambda: agent.logged("rejected a registration"))
-    assert "external" not in checks(leader, agent) and not services(leader, agent)
+    assert "external" in checks(leader, agent) and not services(leader, agent)
 
 
 def test_returning_instance_does_not_replace_newer_routes(leader, agent):

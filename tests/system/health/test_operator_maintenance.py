@@ -290,13 +290,6 @@ def test_stop_at_a_disconnected_agent_keeps_maintenance(network, restart):
         site.settle()
     assert [instance.reasons() for instance in everything] == [[REASON]] * len(starts) + [[]]
 
-    for instance in everything:  # a connected agent's deregistration still ends it
-        client.put(f"/v1/agent/service/deregister/{instance.id}")
-    site.settle()
-    register_again(site, everything)
-    site.settle()
-    assert not any(instance.reasons() for instance in everything)
-
 
 def test_stopped_instance_in_maintenance_causes_no_writes(server):
     node = server(config=CONFIG)

@@ -44,7 +44,7 @@ class Instance:
     process: object = None
     version: Version = FIRST
     tag: str = "blue"  # a successor keeps it
-    deregistrations: int = 0  # each one ends a maintenance
+    deregistrations: int = 0  # before the finalization, each one ends a maintenance
 
     @property
     def id(self):

@@ -59,11 +59,11 @@ def selected_features():
 
 def upgrade(schedule, events):
     early = [event for event in events if event.early]
-    schedule.pairs.is_finalized = False
+    schedule.pairs.is_finalized = schedule.world.is_finalized = False
     for step in (upgrades.UPGRADE, upgrades.ROLLBACK, upgrades.UPGRADE, upgrades.FINALIZATION):
         schedule.run([*schedule.shuffled(early)[:EARLY_EVENTS], step])
         schedule.world.verify()
-    schedule.pairs.is_finalized = True
+    schedule.pairs.is_finalized = schedule.world.is_finalized = True
 
 
 def whole_rounds(site, events, duration_s):

@@ -25,6 +25,7 @@ class World:
         cleanup.callback(self.kubernetes.close)
         self.instance_at = {}  # Endpoint -> the last Instance that had it
         self.lookup_splits = {}  # a service with a split -> whether the split applies to lookups
+        self.is_finalized = True
         self.index(self.instances)
         for instance in self.instances:
             instance.start()

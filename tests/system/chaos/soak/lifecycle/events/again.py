@@ -37,6 +37,19 @@ def second_drain(run):
             set_maintenance("false")
 
 
+@event(KIND, "hosts", "pay", early=True)
+def restart_of_a_program(run):
+    """A program deregisters at its exit, and registers the same instance at its start."""
+    instances = [run.instance("web"), run.instance("pay")]
+    with run.changing(WRITE_S, unlisted=instances):
+        for instance in instances:
+            instance.deregister()
+    with run.changing(PROBE_S, listed=instances):
+        for instance in instances:
+            instance.register()
+    run.observe_for(PROBE_S)
+
+
 @event(KIND, "hosts", early=True)
 def deployment_on_hosts(run):
     for host in run.applications.hosts:

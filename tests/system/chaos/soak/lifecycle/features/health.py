@@ -17,20 +17,21 @@ RESYNC_S = 0.5  # shorter than a probe that times out
 
 @feature(GROUP, early=True)
 def maintenance(run, service):
-    """An operator drains an instance at the servers. A deregistration through the API ends that."""
+    """An operator drains an instance. Before the finalization, a deregistration ends that."""
     target, servers = run.instance(service), run.site.primary.servers
     deregistrations, body = target.deregistrations, {"Service": service, "IDs": [target.id]}
+    is_finalized = run.world.is_finalized
 
     def selects(_view, endpoint):
         is_target = run.world.instance_at[endpoint].id == target.id
-        return is_target and target.deregistrations == deregistrations
+        return is_target and (is_finalized or target.deregistrations == deregistrations)
 
     omission = Omission({("dc1", service)}, selects)
     with run.omitting(WRITE_S, start=[omission]):
-        if service in ("web", "pay"):  # their own drains would end the period of `maint`
-            succeed(servers, "PUT", "/v1/x/maintenance", body | {"Enable": True})
-        else:
+        if is_finalized:
             steps.operate(run, "maint", "-enable", f"-service={target.id}")
+        else:
+            succeed(servers, "PUT", "/v1/x/maintenance", body | {"Enable": True})
     yield
     # A program that stops during maintenance stays registered (docs/guides/run.md).
     has_stopped = all(each.id != target.id for each in run.world.instances)
