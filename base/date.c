@@ -91,8 +91,8 @@ int date_parse(struct slice s, int64_t *ns)
     if (!number(s, 0, 4, '-', &year) || !number(s, 5, 2, '-', &month) ||
         !number(s, 8, 2, 'T', &day) || !number(s, 11, 2, ':', &hour) ||
         !number(s, 14, 2, ':', &minute) || !number(s, 17, 2, '\0', &second) || month < 1 ||
-        month > 12 || day < 1 || day > 31 || hour > 23 || minute > 59 || second > 60 ||
-        year < 1900 || year > 2200) {
+        month > 12 || day < 1 || days_of(year, month, day) >= days_of(year, month + 1, 1) ||
+        hour > 23 || minute > 59 || second > 60 || year < 1900 || year > 2200) {
         return E_INVAL;
     }
     size_t at = 19;

@@ -9,8 +9,13 @@ export const DAY = 24 * HOUR;
 
 /** @typedef {string | number | Date | null | undefined} When */
 
+/** Parses a time from the URL. Date.parse() alone would read 31 February as a day in March. @param {string} text */
+const parseTime = (text) => {
+  const day = /^\d{4}-\d\d-(\d\d)/.exec(text);
+  return day && new Date(day[0]).getUTCDate() !== +day[1] ? NaN : Date.parse(text);
+};
 /** The chosen moment in the past; 0 is now. */
-export const past = () => Date.parse(asked('at')) || 0;
+export const past = () => parseTime(asked('at')) || 0;
 /** What the page shows as the present. */
 export const moment = () => past() || Date.now();
 /** As the server takes it. @param {number} t */
@@ -29,7 +34,7 @@ export const ms = (t) => {
  */
 export function span() {
   const wish = asked('span') || '24h';
-  const [a, b] = wish.split('~').map((t) => Date.parse(t));
+  const [a, b] = wish.split('~').map(parseTime);
   const zoomed = b > a;
   const to = zoomed ? b : Math.ceil(Date.now() / (10 * SECOND)) * 10 * SECOND;
   const hours = { '1h': 1, '6h': 6 }[wish] || 24;
