@@ -47,7 +47,7 @@ struct repl_options {
     /* Returns the Raft ID for a node ID in the catalog. May be NULL. */
     uint64_t (*raft_id_of)(struct slice node_id);
     /* The cluster. A new directory becomes a cluster of one when `expect` is 1; a cluster of
-     * `expect` servers together with as many that expect the same; with 0 it waits to be taken into
+     * `expect` servers together with others (forming.h); with 0 it waits to be taken into
      * one that exists. With 1 and addresses to join it asks there first, at all of them, unless it
      * `founds` the cluster. */
     uint32_t expect;
@@ -57,7 +57,7 @@ struct repl_options {
     uint16_t port;      /* 8300 */
     uint16_t serf_port; /* what the members list shows, and what addresses to join may say */
     uint16_t side_port; /* listened on, too, for those who join; 0: none */
-    uint16_t wan_port; /* likewise, for other datacenters */
+    uint16_t wan_port;  /* likewise, for other datacenters */
     uint16_t http_port;
     const char *host;    /* advertised IP */
     const char *node_id; /* UUID */

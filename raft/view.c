@@ -240,7 +240,8 @@ static void view_fill_server(struct repl *repl,
             peer->heard_ms == 0 || peer->heard_ms > now ? 0 : now - peer->heard_ms;
         /* It may still send from another address, but it receives nothing. */
         if (peer->has_status && peer->status.without_address_ms != 0) {
-            server->status = server->status == REG_SERVER_ALIVE ? REG_SERVER_FAILED : server->status;
+            server->status =
+                server->status == REG_SERVER_ALIVE ? REG_SERVER_FAILED : server->status;
             server->last_contact_ms += peer->status.without_address_ms;
         }
         server->unavailable = peer->has_status && peer->status.unavailable;
@@ -447,6 +448,7 @@ static unsigned view_list_waiting(const struct repl *repl,
             .voter = view_is_voter(repl, id),
             .member = peer->has_hello && !identity_is_none(peer->hello.cluster),
             .expect = peer->hello.expect,
+            .non_voter = peer->hello.non_voter,
             .empty = peer->state == PEER_ALIVE && peer->has_status && peer->status.pristine,
         };
     }

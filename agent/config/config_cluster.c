@@ -246,11 +246,6 @@ static int check_mode(const struct config *c, struct errmsg *e)
         return err_set(e, E_INVAL, "bootstrap_expect cannot be %lld. Must be at most %d",
                        (long long)c->bootstrap_expect, (int)CONFIG_SERVERS_MAX);
     }
-    if (c->non_voter && (c->bootstrap || c->bootstrap_expect > 0) && !c->dev) {
-        return err_set(e, E_INVAL,
-                       "'read_replica = true' cannot be combined with 'bootstrap' or "
-                       "'bootstrap_expect': a non-voter cannot bootstrap a cluster");
-    }
     return 0;
 }
 
@@ -370,6 +365,7 @@ int config_finish_cluster(struct config *c, struct errmsg *e)
     }
     c->founds = c->bootstrap;
     c->expect = c->bootstrap ? 1 : (uint32_t)c->bootstrap_expect;
+    c->expect = c->non_voter && !c->dev ? 0 : c->expect; /* a read replica only joins */
     c->bootstrap = c->expect == 1; /* one is the same as the other, as in Consul */
     add_warnings(c);
     return check_secret(c, e);

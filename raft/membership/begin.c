@@ -94,6 +94,7 @@ static void begin_decide(struct repl *repl, struct forming *out)
         .alive = true,
         .pristine = !repl->running,
         .member = !identity_is_none(repl->self.cluster),
+        .non_voter = repl->options.non_voter,
         .expect = repl->options.expect,
         .proposal = repl->members.proposal,
         .name = repl->self.name,
@@ -107,6 +108,7 @@ static void begin_decide(struct repl *repl, struct forming *out)
                 .alive = peer->state == PEER_ALIVE && peer->has_status,
                 .pristine = !peer->has_status || peer->status.pristine,
                 .member = begin_is_member(peer),
+                .non_voter = peer->hello.non_voter,
                 .expect = peer->hello.expect,
                 .proposal = peer->status.forming,
                 .name = peer->hello.name,
@@ -170,10 +172,11 @@ void begin_offer_configuration(struct repl *repl)
 
 /* Returns whether the join addresses have had time to reveal an existing cluster. Several servers
  * ask each address once. A single server waits without a limit, because an address that does not
- * respond may belong to a stopped server with data. */
+ * respond may belong to a stopped server with data. So does a group with joiners, which may be
+ * meant for that server's cluster. */
 static bool begin_has_asked(struct repl *repl, const struct forming *forming)
 {
-    if (repl->options.expect != 1) {
+    if (repl->options.expect != 1 && !forming->has_joiners) {
         uint64_t *found_ms = &repl->members.found_ms;
         *found_ms = forming->n == 0 ? 0 : *found_ms != 0 ? *found_ms : core_now_ms(repl);
         return *found_ms != 0 && peers_asked_since(repl->peers, *found_ms);
@@ -203,7 +206,8 @@ void begin_form_cluster(struct repl *repl)
     struct raft_configuration conf;
     uint8_t cluster[WIRE_CLUSTER_ID];
     begin_decide(repl, &forming);
-    if (!begin_has_asked(repl, &forming) || peers_refusal(repl->peers) != NULL) {
+    const bool only_joins = repl->options.expect == 0 && forming.n == 0;
+    if (only_joins || !begin_has_asked(repl, &forming) || peers_refusal(repl->peers) != NULL) {
         forming = (struct forming){0};
     }
     repl->members.proposal = forming.proposal;

@@ -54,30 +54,48 @@ static bool forming_cluster_exists(const struct forming_server *servers, unsigne
     return false;
 }
 
-/* Returns whether a live server with a smaller id has the node name of @server. */
+/* Returns the bootstrap_expect that all live servers with that setting share. Returns 0 if they
+ * differ, or if it is 1, because such a server needs no others. */
+static uint32_t forming_shared_expect(const struct forming_server *servers, unsigned n)
+{
+    uint32_t shared = 0;
+    for (unsigned i = 0; i < n; i++) {
+        if (servers[i].alive && servers[i].expect != 0) {
+            if (shared != 0 && shared != servers[i].expect) {
+                return 0;
+            }
+            shared = servers[i].expect;
+        }
+    }
+    return shared > 1 ? shared : 0;
+}
+
+/* Returns whether a live server that ranks before @server has its node name. */
 static bool forming_name_is_taken(const struct forming_server *server,
                                   const struct forming_server *servers,
                                   unsigned n)
 {
     for (unsigned i = 0; server->name != NULL && i < n; i++) {
         const struct forming_server *other = &servers[i];
-        if (other->alive && other->expect == server->expect && other->id < server->id &&
-            other->name != NULL && strcasecmp(other->name, server->name) == 0) {
+        const bool ranks_before =
+            other->expect == server->expect ? other->id < server->id : server->expect == 0;
+        if (other->alive && ranks_before && other->name != NULL &&
+            strcasecmp(other->name, server->name) == 0) {
             return true;
         }
     }
     return false;
 }
 
-/* Those that could begin together with us, ascending. */
-static unsigned forming_candidates(uint64_t ids[FORMING_SERVERS_MAX],
+/* Writes the ids of the possible voters that have the setting @expect, ascending. */
+static unsigned forming_candidates(uint64_t *ids,
                                    uint32_t expect,
                                    const struct forming_server *servers,
                                    unsigned n)
 {
     unsigned found = 0;
     for (unsigned i = 0; i < n; i++) {
-        if (servers[i].alive && servers[i].expect == expect &&
+        if (servers[i].alive && !servers[i].non_voter && servers[i].expect == expect &&
             !forming_name_is_taken(&servers[i], servers, n)) {
             ids[found++] = servers[i].id;
         }
@@ -109,19 +127,24 @@ void forming_decide(struct forming *out,
     *out = (struct forming){0};
     const struct forming_server *me = forming_find(servers, n, self);
     assert(me != NULL);
-    if (me->expect == 0 || me->expect > FORMING_SERVERS_MAX || forming_cluster_exists(servers, n)) {
+    const uint32_t shared = forming_shared_expect(servers, n);
+    const uint32_t expect = me->expect != 0 ? me->expect : shared;
+    if (expect == 0 || expect > FORMING_SERVERS_MAX || forming_cluster_exists(servers, n)) {
         return;
     }
-    unsigned found = forming_candidates(out->members, me->expect, servers, n);
-    if (found < me->expect) {
+    unsigned found = forming_candidates(out->members, expect, servers, n);
+    const uint64_t first = out->members[0];
+    if (found < expect && shared != 0) {
+        found += forming_candidates(out->members + found, 0, servers, n);
+        out->has_joiners = found >= expect;
+    }
+    if (found < expect) {
         return;
     }
-    if (me->expect > 1) {
-        found = me->expect;
-    }
-    out->n = found;
+    out->n = expect > 1 ? expect : found;
+    qsort(out->members, out->n, sizeof out->members[0], forming_by_id);
     out->proposal = forming_hash_ids(out->members, out->n);
-    out->lead = out->members[0] == self && forming_all_agree(out, self, servers, n);
+    out->lead = first == self && forming_all_agree(out, self, servers, n);
 }
 
 /* ---- later ---- */

@@ -6,6 +6,9 @@
  * are its *proposal*, and a hash of them is what it tells the others in its status. When all N
  * members of its proposal tell the same hash, and it is the smallest of them, it leads the forming:
  * it writes the first configuration and hands it to the other members, which write the same bytes.
+ * If fewer than N servers have the setting, and no server has another value, the *joiners* (servers
+ * without the setting) with the smallest ids complete the proposal. They announce its hash too, so
+ * each supports one proposal at a time. The first server with the setting leads.
  * Servers that expect one, and know each other, all begin together: each would be enough, and two
  * that began alone would be two clusters.
  * A server that knows of a cluster that exists already (a server that is a member of one) proposes
@@ -39,6 +42,7 @@ struct forming_server {
     bool alive;    /* heard lately (always true for ourselves) */
     bool pristine; /* has no log */
     bool member;   /* belongs to a cluster already */
+    bool non_voter;
     uint32_t expect;
     uint64_t proposal; /* the hash it told; 0: none */
     const char *name;  /* the node name; NULL if it is unknown */
@@ -47,6 +51,7 @@ struct forming_server {
 struct forming {
     uint64_t proposal; /* hash to tell; 0: none */
     bool lead;         /* all agree and we are the first of them: begin */
+    bool has_joiners;  /* some members lack bootstrap_expect */
     unsigned n;
     uint64_t members[FORMING_SERVERS_MAX]; /* of the proposal, ascending */
 };

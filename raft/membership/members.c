@@ -512,7 +512,7 @@ void members_step(struct repl *repl)
     if (repl->peers == NULL) {
         return;
     }
-    if (!repl->running && repl->options.expect > 0) {
+    if (!repl->running) {
         begin_form_cluster(repl);
     }
     members_read_rules(repl);

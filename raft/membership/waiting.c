@@ -59,7 +59,7 @@ static bool is_member(const struct waiting *w, const struct waiting_server *s)
 
 static bool expects_another(const struct waiting *w, const struct waiting_server *s)
 {
-    return s->alive && s->expect != w->expect;
+    return s->alive && s->expect != 0 && s->expect != w->expect;
 }
 
 static bool is_empty(const struct waiting *w, const struct waiting_server *s)
@@ -255,14 +255,23 @@ static void tell_votes(struct buf *out, const struct waiting *w)
 static void tell_forming(struct buf *out, const struct waiting *w)
 {
     unsigned here = 1;
+    unsigned joiners = 0;
     for (unsigned i = 0; i < w->n; i++) {
-        here += w->servers[i].alive && w->servers[i].expect == w->expect ? 1 : 0;
+        const struct waiting_server *s = &w->servers[i];
+        here += s->alive && s->expect == w->expect ? 1 : 0;
+        joiners += s->alive && s->expect == 0 && !s->non_voter ? 1 : 0;
     }
+    const bool needs_joiners = here < w->expect && count(w, expects_another) == 0;
+    here += needs_joiners ? joiners : 0;
     if (here >= w->expect) {
         buf_printf(out,
                    " waiting_for=\"%u servers to agree on the initial members\" hint=\"check that "
-                   "all servers can reach each other on ports.server\"",
-                   here);
+                   "all servers can reach each other on ports.server%s\"",
+                   here,
+                   needs_joiners
+                       ? ", and that a server responds at every retry_join address; or set "
+                         "bootstrap_expect on all servers"
+                       : "");
         return;
     }
     buf_printf(out, " waiting_for=\"%u more server(s) with bootstrap_expect = %u\" hint=\"",

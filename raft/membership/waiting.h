@@ -17,6 +17,7 @@ struct waiting_server {
     bool voter;  /* in the configuration of this server's log */
     bool member; /* it belongs to a cluster */
     uint32_t expect;
+    bool non_voter;
     bool empty;        /* it is alive and has no data */
     bool no_inbound;   /* it does not connect to this server */
     bool no_outbound;  /* this server has no connection to it */

@@ -58,6 +58,28 @@ def test_server_keeps_waiting_when_a_cluster_may_exist(server):
     until("the data of the cluster", lambda: early.request("GET", "/v1/kv/key").status == 200)
 
 
+def test_servers_without_bootstrap_expect_count_but_read_replicas_do_not(server):
+    first, absent = server(start=False, config={"bootstrap_expect": 3}), server(start=False)
+    join = {"bootstrap_expect": None, "retry_join": [first.server_address]}
+    replica = server(start=False, config=join | {"bootstrap_expect": 3, "read_replica": True})
+    second, third = server(start=False, config=join), server(start=False, config=join)
+    first.config["retry_join"] = [absent.server_address]  # it might have a cluster's data
+    for each in (first, replica, second, third):
+        each.start(wait=False)
+    first.wait_logged(WAITING, "3 servers to agree", "every retry_join address")
+    del first.config["retry_join"]
+    first.restart()
+    third.wait_ready()
+    third.put("/v1/kv/key", "value")
+
+    def voters():
+        members = first.get("/v1/operator/raft/configuration")["Servers"]
+        return {member["Address"]: member["Voter"] for member in members}
+
+    expected = {each.server_address: each is not replica for each in (first, replica, second, third)}
+    until("three voters and the replica", lambda: voters() == expected)
+
+
 def test_server_joins_the_cluster_at_one_of_its_addresses(server):
     first = server()
     first.put("/v1/kv/key", "value")

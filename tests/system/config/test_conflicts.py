@@ -89,11 +89,6 @@ def test_malformed_value_is_rejected_with_its_cause(binary, text, cause):
     assert cause in validate(binary, "-dev", f"-hcl={text}", status=1)
 
 
-def test_non_voter_cannot_bootstrap(binary):
-    flags = ["-server", "-data-dir=/a", "-read-replica", "-bootstrap"]
-    assert "cannot bootstrap" in validate(binary, *flags, status=1)
-
-
 def test_agent_applies_current_keys_and_logs_conflicts(server):
     config = {"acl_default_policy": "allow", "acl_master_token": "SECRET", "encrypt": "QUJD" * 8}
     env = {"ROLLCALL_ENCRYPT": "SECRET00" * 4}

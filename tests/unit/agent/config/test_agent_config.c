@@ -135,9 +135,6 @@ static void values_that_cannot_work_are_refused(void **state)
         {"{\"server\": false}", "'bootstrap = true' requires 'server = true'"},
         {"{\"server\": false, \"bootstrap\": false, \"bootstrap_expect\": 3}",
          "'bootstrap_expect > 0' requires 'server = true'"},
-        {"{\"read_replica\": true}",
-         "'read_replica = true' cannot be combined with 'bootstrap' or 'bootstrap_expect': a "
-         "non-voter cannot bootstrap a cluster"},
         {"{\"dead_server_timeout\": \"10ms\"}",
          "dead_server_timeout: must be between 1s and 720h0m0s, not 10ms"},
         {"{\"autopilot\": {\"min_quorum\": 65}}",

@@ -124,6 +124,63 @@ static void those_that_expect_one_begin_together_when_they_have_met(void **state
     assert_int_equal(w.last[0].n, 3);
 }
 
+static void meet_all(void)
+{
+    memset(w.sees, true, sizeof w.sees);
+    look_all();
+}
+
+static void servers_without_the_setting_complete_the_number(void **state)
+{
+    (void)state;
+    static const struct {
+        uint32_t expect[5];
+        unsigned replica; /* an id, or 0 */
+        unsigned leader;  /* likewise */
+        uint64_t members[3];
+    } rows[] = {
+        {{0, 0, 0, 0, 3}, 0, 5, {1, 2, 5}}, {{0, 0, 0, 3, 3}, 1, 4, {2, 4, 5}},
+        {{0, 0, 3, 3, 3}, 0, 3, {3, 4, 5}}, {{0, 0, 0, 0, 5}, 1, 0, {0}},
+        {{0, 0, 0, 2, 3}, 0, 0, {0}},       {{0, 0, 0, 3, 1}, 0, 5, {5}},
+        {{0, 0, 0, 0, 0}, 0, 0, {0}},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        world(5, 0);
+        for (unsigned k = 0; k < 5; k++) {
+            w.servers[k].expect = rows[i].expect[k];
+            w.servers[k].non_voter = k + 1 == rows[i].replica;
+        }
+        meet_all();
+        assert_int_equal(leaders(), rows[i].leader != 0);
+        if (rows[i].leader != 0) {
+            const struct forming *f = &w.last[rows[i].leader - 1];
+            assert_true(f->lead);
+            assert_memory_equal(f->members, rows[i].members, f->n * sizeof f->members[0]);
+        }
+    }
+}
+
+/* Tries every set of servers that expect 3, with every set of connections. */
+static void five_servers_never_form_two_clusters(void **state)
+{
+    (void)state;
+    for (unsigned bits = 0; bits < 1U << (5 + 10); bits++) {
+        unsigned next = bits;
+        world(5, 0);
+        for (unsigned a = 1; a <= 5; a++) {
+            w.servers[a - 1].expect = 3 * (next & 1);
+            next >>= 1;
+            for (unsigned b = 1; b < a; b++, next >>= 1) {
+                if (next & 1) {
+                    meet(a, b);
+                }
+            }
+        }
+        look_all();
+        assert_true(leaders() <= 1);
+    }
+}
+
 static void the_smallest_lead_and_the_others_wait(void **state)
 {
     (void)state;
@@ -705,7 +762,8 @@ static void running_servers_are_not_to_be_started(void **state)
         const char *newer_data;
         const char *text;
     } rows[] = {
-        {2, NULL, "other node IDs answer at the addresses of voters: b (x), c (y)\" hint=\"restore"},
+        {2, NULL,
+         "other node IDs answer at the addresses of voters: b (x), c (y)\" hint=\"restore"},
         {1, NULL, "start the unreachable servers"}, /* the third voter would give a quorum */
         {2, "b has newer committed data", "the server with the newer data is running"},
     };
@@ -732,6 +790,8 @@ int main(void)
         cmocka_unit_test(three_begin_together_in_whatever_order_they_meet),
         cmocka_unit_test(one_that_expects_one_begins_alone),
         cmocka_unit_test(those_that_expect_one_begin_together_when_they_have_met),
+        cmocka_unit_test(servers_without_the_setting_complete_the_number),
+        cmocka_unit_test(five_servers_never_form_two_clusters),
         cmocka_unit_test(the_smallest_lead_and_the_others_wait),
         cmocka_unit_test(who_knows_a_member_proposes_nothing),
         cmocka_unit_test(the_dead_and_those_that_expect_otherwise_do_not_count),
