@@ -170,8 +170,7 @@ bool define_check_target(const struct reg_check *c, struct define_target *out)
     *out = (struct define_target){.tls = c->probe.use_tls};
     if (kind == REG_PROBE_HTTP) {
         struct url u;
-        /* url_parse() rejects "http://:80/", but has found its port by then. */
-        if (url_parse(target, &u, NULL) != 0 && !slice_starts(u.hostport, SLICE_LIT(":"))) {
+        if (url_parse(target, &u, NULL) != 0) {
             return false;
         }
         *out = (struct define_target){.host = u.host, .port = u.port, .tls = u.tls};

@@ -20,7 +20,7 @@ static struct ip ip_of(struct slice s)
 
 static bool proxy_is_loopback(struct slice host)
 {
-    return slice_ieq(host, SLICE_LIT("localhost")) || ip_is_loopback(ip_of(host));
+    return host.len == 0 || slice_ieq(host, SLICE_LIT("localhost")) || ip_is_loopback(ip_of(host));
 }
 
 /* "10.0.0.0/8", cut at @slash. */

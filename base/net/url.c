@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/encoding.h"
+#include "base/net/ip.h"
 
 static bool find_char(struct slice s, const char *set, size_t *at)
 {
@@ -102,7 +103,12 @@ static int parse_authority(struct slice a, struct url *u, struct errmsg *e)
             u->host.len = at;
         }
     } else {
-        u->host = find_char(a, ":", &at) ? head(a, at) : a;
+        /* As in Go, the port follows the last colon, so an IPv6 address needs no brackets. */
+        const char *colon = a.len == 0 ? NULL : memrchr(a.p, ':', a.len);
+        u->host = colon != NULL ? head(a, (size_t)(colon - a.p)) : a;
+        if (ip_version(u->host) != 6 && find_char(a, ":", &at)) {
+            u->host = head(a, at);
+        }
         a = tail(a, u->host.len);
     }
     if (a.len > 0) {
@@ -163,7 +169,7 @@ int url_parse(struct slice s, struct url *u, struct errmsg *e)
     if (rc != 0) {
         return rc;
     }
-    if (u->host.len == 0) {
+    if (u->host.len == 0 && (u->ipv6 || u->hostport.len == 0)) {
         return err_set(e, E_INVAL, "http: no Host in request URL");
     }
     rest = tail(rest, at);

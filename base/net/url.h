@@ -19,7 +19,8 @@ enum {
 struct url {
     bool tls;              /* https */
     struct slice userinfo; /* without '@'; still escaped */
-    struct slice host;     /* without brackets or zone */
+    struct slice
+        host; /* without brackets or zone; empty in "http://:80", which means this machine */
     struct slice zone;     /* of an IPv6 address: "eth0" in "[fe80::1%25eth0]" */
     bool ipv6;             /* the host was bracketed */
     uint16_t port;         /* the default where none was given */

@@ -242,7 +242,7 @@ bool hc_http_same_site(struct slice a, struct slice b)
 {
     if (b.len > a.len) {
         struct slice end = slice_of(b.p + (b.len - a.len), a.len);
-        return b.p[b.len - a.len - 1] == '.' && slice_ieq(a, end);
+        return a.len > 0 && b.p[b.len - a.len - 1] == '.' && slice_ieq(a, end);
     }
     return slice_ieq(a, b);
 }

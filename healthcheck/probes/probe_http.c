@@ -344,13 +344,13 @@ static void http_send_request(struct hc_probe *probe)
         http_fail(probe, err_text(E_NOMEM));
         return;
     }
+    const struct slice name = http->url.host.len > 0 ? http->url.host : SLICE_LIT("localhost");
     const struct hc_conn_options options = {
         .host = via->host,
         .zone = via->zone,
         .port = via->port,
         .use_tls = http->url.tls,
-        .tls = {.name = probe->def->tls_server_name.len > 0 ? probe->def->tls_server_name
-                                                            : http->url.host,
+        .tls = {.name = probe->def->tls_server_name.len > 0 ? probe->def->tls_server_name : name,
                 .skip_verify = probe->def->tls_skip_verify,
                 .alpn = "http/1.1,h2"},
         .deadline_ns = probe->deadline_ns,

@@ -105,10 +105,12 @@ struct hc_lookup_job {
 
 bool hc_addr_literal(struct slice host, uint16_t port, struct hc_addrs *out)
 {
+    const bool is_any = slice_is(host, "::"); /* as in Go, it also reaches an IPv4 listener */
     const struct slice text = host.len == 0 ? SLICE_LIT("127.0.0.1") : slice_before_nul(host);
-    out->a[0] = (union hc_addr){.v6 = {0}};
+    out->a[0] = out->a[1] = (union hc_addr){.v6 = {0}};
     out->n = host.len <= IP_TEXT_SIZE && sockaddr_parse(text, port, &out->a[0]);
-    return out->n == 1;
+    out->n += is_any && sockaddr_parse(SLICE_LIT("0.0.0.0"), port, &out->a[1]);
+    return out->n > 0;
 }
 
 static struct slice file_text(const struct cached_file *file)

@@ -356,6 +356,7 @@ static void credentials_do_not_follow_to_another_site(void **state)
     make_request("http://other/", &def, false,
                  "GET / HTTP/1.1\r\nHost: other\r\nUser-Agent: Consul Health Check\r\nX-B: 1\r\n"
                  "Accept: text/plain, text/*, */*\r\nConnection: close\r\n\r\n");
+    assert_false(hc_http_same_site(SLICE_LIT(""), SLICE_LIT("other.example.")));
     assert_true(hc_http_same_site(SLICE_LIT("a.b"), SLICE_LIT("A.b")));
     assert_true(hc_http_same_site(SLICE_LIT("a.b"), SLICE_LIT("x.a.b")));
     assert_false(hc_http_same_site(SLICE_LIT("a.b"), SLICE_LIT("xa.b")));

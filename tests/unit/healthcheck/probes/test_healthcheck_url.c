@@ -28,6 +28,8 @@ static void urls_are_taken_apart(void **state)
         {"http://a:/x", false, "a", 80, "a", "/x"},
         {"http://a?q", false, "a", 80, "a", "?q"},
         {"http://u:p@a:1/x@y", false, "a", 1, "a:1", "/x@y"},
+        {"http://:9/", false, "", 9, ":9", "/"},
+        {"http://::1:9/", false, "::1", 9, "::1:9", "/"},
         {"http://[::1]:9/", false, "::1", 9, "[::1]:9", "/"},
         {"https://[fe80::1]", true, "fe80::1", 443, "[fe80::1]", ""},
     };
