@@ -17,6 +17,12 @@ static bool environment_line_sets(const char *line, const char *name)
     return strncmp(line, name, strlen(name)) == 0 && line[strlen(name)] == '=';
 }
 
+static const char *environment_next_line(const char *line)
+{
+    line += strcspn(line, "\n");
+    return line + (*line == '\n');
+}
+
 const char *app_environment_encode(struct cli_call *call,
                                    const struct app_client *client,
                                    const struct app_environment *values,
@@ -49,8 +55,9 @@ const char *app_environment_encode(struct cli_call *call,
             buf_printf(text, "%s=%s\n", variables[i].name, variables[i].value);
         }
     }
-    for (const char *line = existing != NULL ? existing + strlen(header) : ""; *line != '\0';) {
-        const size_t length = strcspn(line, "\n");
+    for (const char *line = existing != NULL ? environment_next_line(existing) : ""; *line != '\0';
+         line = environment_next_line(line)) {
+        const size_t length = strcspn(line, "\r\n");
         bool is_generated = false;
         for (size_t i = 0; i < count; i++) {
             is_generated = is_generated || environment_line_sets(line, variables[i].name);
@@ -58,7 +65,6 @@ const char *app_environment_encode(struct cli_call *call,
         if (!is_generated) {
             buf_printf(text, "%.*s\n", (int)length, line);
         }
-        line += length + (line[length] == '\n' ? 1 : 0);
     }
     return cli_string(text);
 }
@@ -68,7 +74,8 @@ bool app_environment_is_for(struct cli_call *call,
                             const struct app_client *client)
 {
     const char *header = environment_header(call, client);
-    return strncmp(text, header, strlen(header)) == 0;
+    const size_t length = strcspn(text, "\r\n");
+    return length + 1 == strlen(header) && strncmp(text, header, length) == 0;
 }
 
 const char *app_environment_find(struct cli_call *call, const char *text, const char *name)
@@ -79,5 +86,5 @@ const char *app_environment_find(struct cli_call *call, const char *text, const 
         return NULL;
     }
     const char *value = line + strlen(start);
-    return cli_sprintf(call, "%.*s", (int)strcspn(value, "\n"), value);
+    return cli_sprintf(call, "%.*s", (int)strcspn(value, "\r\n"), value);
 }

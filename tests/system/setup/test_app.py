@@ -124,6 +124,15 @@ def test_repeat_changes_only_the_calls_that_it_names(plain):
     assert len(listed(plain, "policy", "cart")) == len(listed(plain, "token", "cart")) == 1
 
 
+def test_repeat_accepts_a_file_with_crlf(plain):
+    plain.output("rollcall setup app -service=crlf")
+    file = plain.path(f"{APPS}/crlf.env")
+    content = file.read_bytes() + b"OWN=1\n"
+    file.write_bytes(content.replace(b"\n", b"\r\n"))
+    assert "Kept the token" in plain.output("rollcall setup app -service=crlf")
+    assert file.read_bytes() == content
+
+
 def test_policies_of_an_operator_are_kept(plain):
     keys = 'key_prefix "x/" { policy = "read" }'
     operate(plain, f"rollcall acl policy create -name=app-mine -rules='{keys}'")
