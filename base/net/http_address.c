@@ -106,6 +106,11 @@ static int address_parse(struct http_address *a,
                     : s.len >= 8 && strncasecmp(s.p, "https://", 8) == 0 ? 8
                                                                          : 0;
     *a = (struct http_address){.https = https || scheme == 8};
+    if (s.len > 0 && s.p[s.len - 1] == '\r') {
+        return err_set(e, E_INVAL,
+                       "the address ends with a carriage return: convert the file that sets it "
+                       "from CRLF to LF line endings");
+    }
     if (s.len >= 7 && strncasecmp(s.p, "unix://", 7) == 0) {
         s = from(s, 7);
         return s.len > 1 && s.p[0] == '/' && address_take(a->host, HTTP_SOCKET_PATH_MAX, s)
