@@ -24,10 +24,17 @@ static void on_joined(struct api_req *r, const struct reg_cluster_req *q)
     unsigned long port;
     if (q->code == 0) {
         api_reply_empty(r);
-    } else {
-        reply_failed(r, split(q->target, &port),
-                     q->why.text[0] != '\0' ? q->why.text : err_text(q->code));
+        return;
     }
+    const char *why = q->why.text[0] != '\0' ? q->why.text : err_text(q->code);
+    const struct slice host = split(q->target, &port);
+    const bool may_be_agent = !q->wan && (port == 0 || port == r->server->serf_lan_port);
+    if (r->server->client == NULL && may_be_agent && strstr(why, "connection refused") != NULL) {
+        why = handler_printf(
+            r, "%s. If that host has a client agent, run \"rollcall join %s\" there instead", why,
+            r->server->address);
+    }
+    reply_failed(r, host, why);
 }
 
 void agent_join(struct api_req *r)

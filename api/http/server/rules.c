@@ -94,6 +94,12 @@ static struct answer *rule_path(struct request *r)
     if (is_clean && !add_slash) {
         return NULL;
     }
+    if (!is_clean && r->pub.method == API_PUT && rules_path_has_id(r)) {
+        /* The redirect would lead to the record of another ID. */
+        return response_plain(400,
+                              "The ID in the path has an empty, \".\" or \"..\" segment: write "
+                              "each \"/\" of the ID as %2F");
+    }
     struct buf *path = api_buf(&r->pub);
     if (is_clean) {
         buf_add_slice(path, r->raw_path);

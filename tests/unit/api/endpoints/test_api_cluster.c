@@ -226,7 +226,8 @@ static void what_is_asked_of_the_cluster_is_answered_when_it_has_answered(void *
         {"PUT /v1/agent/join/10.0.0.5:8301", REG_CLUSTER_JOIN, "10.0.0.5:8301", 0, "", 200, ""},
         {"PUT /v1/agent/join/10.0.0.5", REG_CLUSTER_JOIN, "10.0.0.5", E_CONN,
          "10.0.0.5:8300: connection refused", 500,
-         "1 error occurred:\n\t* Failed to join 10.0.0.5: 10.0.0.5:8300: connection refused\n\n"},
+         "1 error occurred:\n\t* Failed to join 10.0.0.5: 10.0.0.5:8300: connection refused. If "
+         "that host has a client agent, run \"rollcall join 10.0.0.1\" there instead\n\n"},
         {"PUT /v1/agent/force-leave/two", REG_CLUSTER_FORCE_LEAVE, "two", 0, "", 200, ""},
         {"PUT /v1/agent/force-leave/none", REG_CLUSTER_FORCE_LEAVE, "none", E_NOTFOUND, "none", 500,
          "agent: No node found with name 'none'"},
