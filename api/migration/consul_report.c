@@ -52,6 +52,12 @@ void consul_report_warn(struct consul_report *report, const char *format, ...)
     va_end(args);
 }
 
+void consul_report_warn_in_full(struct consul_report *report, struct slice text)
+{
+    report->n_warnings++;
+    buf_put_bytes(&report->warnings, text);
+}
+
 void consul_report_drop(struct consul_report *report,
                         enum consul_drop kind,
                         const char *format,

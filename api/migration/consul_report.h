@@ -35,6 +35,8 @@ struct consul_report {
 void consul_report_fini(struct consul_report *report);
 void consul_report_warn(struct consul_report *report, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+/* Adds a warning regardless of the limits above, so the caller limits their number and length. */
+void consul_report_warn_in_full(struct consul_report *report, struct slice text);
 /* Counts a dropped object, and notes its name. */
 void consul_report_drop(struct consul_report *report,
                         enum consul_drop kind,

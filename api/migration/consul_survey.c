@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/json/registration.h"
+#include "api/migration/consul_fields.h"
 #include "base/hash.h"
 #include "base/vector.h"
 #include "registry/acl/acl_object.h"
@@ -12,19 +14,22 @@
 #include "registry/operator/migration.h"
 #include "registry/query/members.h"
 
-enum { EXAMPLES_MAX = 5, NAME_SHOWN_MAX = 48, DEFAULT_VALUE_SIZE_MAX = 512 * 1024 };
+enum { EXAMPLES_MAX = 5, NAME_SHOWN_MAX = 128, DEFAULT_VALUE_SIZE_MAX = 512 * 1024 };
 
 static const struct {
     const char *subject;
     const char *advice;
+    bool lists_all; /* the move drops or changes each of these instances */
 } TOPICS[SURVEY_TOPICS] = {
     [SURVEY_NAME_CONFLICTS] = {"Nodes with the name of a Rollcall server",
                                "Their instances would get that server's address. Unless it is the "
                                "same host, give the server another node_name"},
     [SURVEY_MESH_SERVICES] = {"Service mesh instances",
-                              "Rollcall has no service mesh, so they would stop working"},
+                              "Rollcall has no service mesh, so they would stop working", true},
+    [SURVEY_REFUSED_SERVICES] = {"Instances that Rollcall would refuse to register",
+                                 "Change their definitions before the move", true},
     [SURVEY_DOCKER_CHECKS] = {"Docker checks",
-                              "Rollcall does not run them. Replace them with another type"},
+                              "Rollcall does not run them. Replace them with another type", true},
     [SURVEY_SCRIPT_CHECKS] = {"Script checks",
                               "They run only on an agent that enables script checks"},
     [SURVEY_LOCK_HOLDERS] = {"Nodes that hold locks",
@@ -34,7 +39,8 @@ static const struct {
                              "They stay critical until a Rollcall agent claims them"},
     [SURVEY_SERVER_SERVICES] = {"Instances on Consul's servers",
                                 "These hosts cannot be moved. Register the instances with Rollcall "
-                                "before the take-over"},
+                                "before the take-over",
+                                true},
     [SURVEY_LARGE_VALUES] = {"Keys above Rollcall's limits.kv_max_value_size",
                              "Writes of such values fail with 413. Raise the limit on Rollcall's "
                              "servers and agents"},
@@ -43,6 +49,11 @@ static const struct {
                               "Add a rule for that name, or use session_prefix"},
 };
 
+static uint64_t survey_names_max(enum survey_topic topic)
+{
+    return TOPICS[topic].lists_all ? CONSUL_NAMES_MAX : EXAMPLES_MAX;
+}
+
 /* Notes a finding on @node. @name identifies an instance or a check, or is empty. */
 static void survey_note(struct consul_survey *survey,
                         enum survey_topic topic,
@@ -50,7 +61,7 @@ static void survey_note(struct consul_survey *survey,
                         struct slice name)
 {
     struct survey_finding *finding = &survey->findings[topic];
-    if (finding->count++ >= EXAMPLES_MAX) {
+    if (finding->count++ >= survey_names_max(topic)) {
         return;
     }
     node.len = MIN(node.len, (size_t)NAME_SHOWN_MAX);
@@ -70,11 +81,45 @@ static int survey_node(struct consul_survey *survey, struct slice row)
     return rc;
 }
 
+/* Validates @s as its next registration would. */
+static void survey_registration(struct consul_survey *survey, const struct reg_service *s)
+{
+    struct fields scratch = {.invalid = NULL};
+    const struct decode_memory memory = fields_memory(&scratch);
+    const struct define_service body = {.kind = s->kind,
+                                        .id = s->id,
+                                        .name = s->name,
+                                        .address = s->address,
+                                        .tags = s->tags,
+                                        .meta = s->meta,
+                                        .tagged = s->tagged,
+                                        .port = s->port};
+    struct reg_service defined;
+    struct reg_check *checks;
+    unsigned n_checks;
+    struct define_error why;
+    const int rc = s->origin == REG_ORIGIN_CATALOG
+                       ? define_catalog_service(&memory, &body, s->node, &defined, &why)
+                       : define_agent_service(&memory, &(struct define_rules){.files = true}, &body,
+                                              &defined, &checks, &n_checks, &why);
+    if (rc != 0) {
+        struct survey_finding *finding = &survey->findings[SURVEY_REFUSED_SERVICES];
+        survey_note(survey, SURVEY_REFUSED_SERVICES, s->node, s->id);
+        if (finding->count <= CONSUL_NAMES_MAX) {
+            buf_printf(&finding->examples, ": %s", why.text.text);
+        }
+    }
+    fields_reset(&scratch);
+}
+
 static int survey_service(struct consul_survey *survey, struct slice row)
 {
     struct reg_service service;
     const int rc = reg_service_decode(row, &service);
     survey->counts[SURVEY_INSTANCES]++;
+    if (rc == 0) {
+        survey_registration(survey, &service);
+    }
     if (rc == 0 && (service.kind.len > 0 || service.connect.len > 0)) {
         survey_note(survey, SURVEY_MESH_SERVICES, service.node, service.id);
     }
@@ -232,9 +277,12 @@ void consul_survey_report(const struct consul_survey *survey, struct consul_repo
         const struct survey_finding *finding = &survey->findings[i];
         const struct slice examples = buf_slice(&finding->examples);
         if (finding->count > 0) {
-            consul_report_warn(report, "%s: %" PRIu64 " (%.*s%s). %s", TOPICS[i].subject,
-                               finding->count, SLICE_ARGS(examples),
-                               finding->count > EXAMPLES_MAX ? ", ..." : "", TOPICS[i].advice);
+            struct buf text = BUF_INIT;
+            buf_printf(&text, "%s: %" PRIu64 " (%.*s%s). %s", TOPICS[i].subject, finding->count,
+                       SLICE_ARGS(examples), finding->count > survey_names_max(i) ? ", ..." : "",
+                       TOPICS[i].advice);
+            consul_report_warn_in_full(report, buf_slice(&text));
+            buf_fini(&text);
         }
     }
 }

@@ -58,13 +58,16 @@ def test_each_obstacle_is_reported(node, consul, consul_kind):
     proxy = {"Service": "proxy", "Kind": "connect-proxy", "Port": 1}
     register(consul, "db", "", Service={**proxy, "Proxy": {"DestinationServiceName": "p"}})
     register(consul, "gone", "p", Check={"CheckID": "serfHealth", "Status": "critical"})
+    register(consul, "db", "", Service={"Service": "long", "ID": "x" * 1025})
     consul.put(f"/v1/kv/lock?acquire={consul.put('/v1/session/create')['ID']}")
     report = json.loads(check(node, consul, "-format=json", status=2))
     assert report["Imported"]["Sessions"] == 1 and report["ComparedWithRollcall"]
     assert warnings_of(report, consul_kind) == [
         "Nodes with the name of a Rollcall server: 1 (host-b)",
         "Service mesh instances: 1 (proxy on db)",
-        "Docker checks: 7 (" + "".join(f"box{n} on host-b, " for n in range(5)) + "...)",
+        "Instances that Rollcall would refuse to register: 1 "
+        f"({'x' * 128} on db: A name or id is longer than 1024 bytes)",
+        "Docker checks: 7 (" + ", ".join(f"box{n} on host-b" for n in range(7)) + ")",
         "Script checks: 1 (disk on host-b)",
         "Nodes that hold locks: 1 (server-1)",
         "Nodes whose agent has failed: 1 (gone)",
