@@ -43,7 +43,7 @@ LIBS := -luv -lhttp_parser -ljansson -lraft -llmdb -lssl -lcrypto -lnghttp2 -lz 
 CLIENT_OWN  := $(wildcard client/*.c client/registration/*.c)
 CLIENT_SRCS := $(sort $(CLIENT_OWN)) \
                $(addprefix base/,buf.c clock.c encoding.c err.c file_read_posix.c hash.c rand.c thread.c utf8.c \
-                                 net/credentials.c net/http_address.c net/http_environment.c \
+                                 net/credentials.c net/host.c net/http_address.c net/http_environment.c \
                                  net/http_response.c net/ip.c net/keepalive_posix.c \
                                  net/tcp_activity_posix.c net/tcp_progress_posix.c \
                                  text/text_file.c tls/pem_hint_posix.c tls/tls_identity_ssl.c \
