@@ -19,6 +19,7 @@ static const char *const features[] = {
     "Undo copies that survive a purge",
     "Maintenance that survives a deregistration",
     "Releases of held routes that no gateway's report can overwrite",
+    "Addresses with a scheme or a port that are returned as registered",
 };
 
 static void upgrade_put_features(struct json *j, bool is_pending)

@@ -5,6 +5,8 @@
  * except for maintenance and for checks that were written through the catalog. */
 #include "registry/catalog/handover.h"
 
+#include "base/net/host.h"
+#include "base/net/ip.h"
 #include "registry/catalog/agent_marks.h"
 #include "registry/catalog/commands.h"
 #include "registry/catalog/maintenance.h"
@@ -142,9 +144,13 @@ static void handover_copy_instance(const struct handover *h, const struct reg_se
                                                           .arg = &copy});
 }
 
-static bool handover_same_address(struct slice a, struct slice b)
+static bool handover_has_address(const struct handover *h, struct slice address)
 {
-    return slice_ieq(a, b) || reg_same_ip(a, b);
+    if (h->r->feature_version < FEATURE_URL_ADDRESSES &&
+        (ip_version(address) == 0 || ip_version(h->address) == 0)) {
+        return slice_ieq(address, h->address);
+    }
+    return slice_ieq(host_of(address), host_of(h->address)) || reg_same_ip(address, h->address);
 }
 
 static bool handover_is_same_instance(const struct handover *h, const struct reg_service *old)
@@ -156,10 +162,9 @@ static bool handover_is_same_instance(const struct handover *h, const struct reg
         return false;
     }
     if (old->address.len > 0) {
-        return handover_same_address(old->address, h->address);
+        return handover_has_address(h, old->address);
     }
-    return rows_find_node(h->r, old->node, &node) &&
-           handover_same_address(node.address, h->address);
+    return rows_find_node(h->r, old->node, &node) && handover_has_address(h, node.address);
 }
 
 /* Returns true if the instance's address is that of the client agent @name. Any other address can
@@ -167,7 +172,7 @@ static bool handover_is_same_instance(const struct handover *h, const struct reg
 static bool handover_is_host(const struct handover *h, struct slice name)
 {
     struct reg_node node;
-    return rows_find_node(h->r, name, &node) && handover_same_address(node.address, h->address);
+    return rows_find_node(h->r, name, &node) && handover_has_address(h, node.address);
 }
 
 /* Returns true if @old, on the node @from, is the registered instance and can move. */

@@ -2,6 +2,7 @@
 #include "registry/catalog/owned.h"
 
 #include "base/err.h"
+#include "base/net/host.h"
 #include "registry/catalog/departed.h"
 #include "registry/catalog/write/addresses.h"
 #include "registry/codec.h"
@@ -18,7 +19,8 @@ bool reg_owned_same(const struct reg_service *a, const struct reg_service *b)
 {
     return a->origin == REG_ORIGIN_CLUSTER && b->origin == REG_ORIGIN_CLUSTER &&
            a->address.len > 0 &&
-           (slice_eq(a->address, b->address) || reg_same_ip(a->address, b->address));
+           (slice_eq(host_of(a->address), host_of(b->address)) ||
+            reg_same_ip(a->address, b->address));
 }
 
 /* ---- Lookups by ID ---- */

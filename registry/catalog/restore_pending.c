@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "base/net/host.h"
 #include "registry/catalog/commands.h"
 #include "registry/catalog/write/rows.h"
 
@@ -45,9 +46,10 @@ static struct slice placeholder_id(struct buf *id, struct slice service_id)
 
 static void define_tcp_probe(struct reg_check *c, const struct reg_service *s, struct buf *target)
 {
-    const bool ipv6 = memchr(s->address.p, ':', s->address.len) != NULL;
-    buf_printf(target, "%s%.*s%s:%d", ipv6 ? "[" : "", (int)s->address.len, s->address.p,
-               ipv6 ? "]" : "", (int)s->port);
+    const struct slice host = host_of(s->address);
+    const bool ipv6 = memchr(host.p, ':', host.len) != NULL;
+    buf_printf(target, "%s%.*s%s:%d", ipv6 ? "[" : "", SLICE_ARGS(host), ipv6 ? "]" : "",
+               (int)s->port);
     stored_must(buf_ok(target) ? 0 : E_NOMEM, "check target");
     c->type = SLICE_LIT("tcp");
     c->interval = SLICE_LIT(PROBE_INTERVAL);

@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "base/net/host.h"
+#include "base/net/ip.h"
 #include "registry/catalog/write/addresses.h"
 
 #define SEPARATOR '@'
@@ -28,16 +30,17 @@ bool reg_same_ip(struct slice a, struct slice b)
 struct shared_id shared_id_parse(struct slice stored)
 {
     const char *separator = stored.len == 0 ? NULL : memrchr(stored.p, SEPARATOR, stored.len);
-    if (separator == NULL) {
+    const size_t length = separator == NULL ? 0 : (size_t)(separator - stored.p);
+    if (separator == NULL || ip_version(slice_from(stored, length + 1)) == 0) {
         return (struct shared_id){.plain = stored};
     }
-    const size_t length = (size_t)(separator - stored.p);
     return (struct shared_id){slice_of(stored.p, length), slice_from(stored, length + 1)};
 }
 
 /* Like shared_id_format(), but the address may be empty. */
 static struct slice shared_id_join(struct shared_id id, struct shared_id_text *storage)
 {
+    id.address = host_of(id.address);
     const size_t length = id.plain.len + 1 + id.address.len;
     if (id.plain.len == 0 || length > sizeof storage->text) {
         return slice_of(NULL, 0);
@@ -59,7 +62,7 @@ void shared_id_append(struct buf *out, struct shared_id id)
 {
     buf_add_slice(out, id.plain);
     buf_add_char(out, SEPARATOR);
-    buf_add_slice(out, id.address);
+    buf_add_slice(out, host_of(id.address));
 }
 
 struct slice shared_id_plain(struct slice stored, struct slice address)
@@ -179,7 +182,7 @@ static bool shared_id_scan(struct shared_id_iter *it,
         const struct slice id = check == NULL ? instance->id : check->check_id;
         if ((check == NULL || shared_id_read_instance(it, check, instance)) &&
             instance->origin == REG_ORIGIN_CLUSTER &&
-            reg_same_ip(slice_from(id, it->suffixed.len), instance->address)) {
+            shared_id_plain(id, instance->address).len + 1 == it->suffixed.len) {
             return true;
         }
     }

@@ -5,6 +5,7 @@
 #ifndef REGISTRY_SELECTION_CANDIDATE_H_
 #define REGISTRY_SELECTION_CANDIDATE_H_
 
+#include "base/net/host.h"
 #include "registry/selection/selection.h"
 
 /* Reads a node and its checks once for a run of instances on that node. Initialize it with zeros
@@ -34,11 +35,11 @@ bool candidate_read(struct candidate_reader *reader,
 /* Sets the zone of @candidate, which only a zone-aware service needs. */
 void candidate_read_zone(struct candidate *candidate, const struct reg_service *instance);
 
-/* Returns the address of @instance, or else that of its node. */
+/* Returns the host in the address of @instance, or else that of its node. */
 static inline struct slice candidate_address(const struct candidate *candidate,
                                              const struct reg_service *instance)
 {
-    return instance->address.len > 0 ? instance->address : candidate->node->address;
+    return host_of(instance->address.len > 0 ? instance->address : candidate->node->address);
 }
 
 /* An iteration over the instances of a service that candidate_read() accepts. */

@@ -8,6 +8,7 @@
  * (restore_pending.h). It is left out if clients could confuse it with a live instance. */
 #include <string.h>
 
+#include "base/net/ip.h"
 #include "registry/catalog/commands.h"
 #include "registry/catalog/handover.h"
 #include "registry/catalog/maintenance.h"
@@ -211,6 +212,9 @@ static bool has_successor_on(struct reg *r, struct slice server, const struct re
     if (rows_find_service(r, server, s->id, &live) &&
         (live.origin == REG_ORIGIN_CLUSTER || s->origin == REG_ORIGIN_CLUSTER)) {
         return true;
+    }
+    if (r->feature_version < FEATURE_URL_ADDRESSES && ip_version(s->address) == 0) {
+        return false;
     }
     const struct slice plain = shared_id_plain(s->id, s->address);
     const struct slice other_id =

@@ -1,34 +1,29 @@
 /* Keys: 'n' or 's' with the address in hexadecimal, then node (and service id). */
 #include "registry/catalog/write/addresses.h"
 
-#include <arpa/inet.h>
 #include <string.h>
 
 #include "base/encoding.h"
+#include "base/net/host.h"
+#include "base/net/ip.h"
 #include "registry/core/state.h"
 #include "registry/gc/live.h"
 #include "registry/storage/record_keys.h"
 
 size_t reg_ip_parse(struct slice text, uint8_t ip[IP_MAX])
 {
-    static const uint8_t mapped[12] = {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff};
-    char literal[INET6_ADDRSTRLEN];
-    if (text.len == 0 || text.len >= sizeof literal || memchr(text.p, '\0', text.len) != NULL) {
-        return 0;
-    }
-    memcpy(literal, text.p, text.len);
-    literal[text.len] = '\0';
-    if (inet_pton(AF_INET, literal, ip) == 1) {
-        return 4;
-    }
-    if (inet_pton(AF_INET6, literal, ip) != 1) {
-        return 0;
-    }
-    if (memcmp(ip, mapped, sizeof mapped) != 0) {
-        return 16;
-    }
-    memmove(ip, ip + sizeof mapped, 4);
-    return 4;
+    struct ip parsed;
+    (void)ip_parse(host_of(text), &parsed); /* the length is 0 after a failure */
+    parsed = ip_unmap(parsed);
+    memcpy(ip, parsed.bytes, parsed.len);
+    return parsed.len;
+}
+
+/* Returns the address under which @s is indexed. A URL counts only for a cluster-owned instance,
+ * because the previous release stores URLs for others and must build the same table. */
+static struct slice addresses_of_service(const struct reg_service *s)
+{
+    return s->origin == REG_ORIGIN_CLUSTER ? host_of(s->address) : s->address;
 }
 
 /* Appends the distinct second components of the keys below @prefix. It skips a node's other rows,
@@ -100,7 +95,7 @@ static bool row_key(struct key *k, struct slice address, struct slice node, cons
 {
     uint8_t ip[IP_MAX];
     size_t n = reg_ip_parse(address, ip);
-    if (n == 0) {
+    if (n == 0 || host_of(address).len < address.len) {
         return false;
     }
     addresses_prefix(k, id != NULL, ip, n);
@@ -150,13 +145,13 @@ void addresses_put_service(struct tx *tx,
                            const struct reg_service *s,
                            struct slice at)
 {
-    if (was != NULL && slice_eq(was->address, s->address)) {
+    if (was != NULL && slice_eq(addresses_of_service(was), addresses_of_service(s))) {
         return;
     }
     if (was != NULL) {
-        drop(tx, was->address, s->node, &s->id);
+        drop(tx, addresses_of_service(was), s->node, &s->id);
     }
-    put(tx, s->address, s->node, &s->id, at);
+    put(tx, addresses_of_service(s), s->node, &s->id, at);
 }
 
 void addresses_drop_node(struct tx *tx, const struct reg_node *n)
@@ -166,7 +161,7 @@ void addresses_drop_node(struct tx *tx, const struct reg_node *n)
 
 void addresses_drop_service(struct tx *tx, const struct reg_service *s)
 {
-    drop(tx, s->address, s->node, &s->id);
+    drop(tx, addresses_of_service(s), s->node, &s->id);
 }
 
 /* ---- anew ---- */
@@ -207,7 +202,7 @@ static void add_service(struct tx *tx, struct slice key, struct slice value)
     stored_must(reg_service_decode(value, &s), "service");
     at.len = key.len;
     memcpy(at.p, key.p, key.len);
-    if (row_key(&k, s.address, s.node, &s.id)) {
+    if (row_key(&k, addresses_of_service(&s), s.node, &s.id)) {
         tx_put(tx, T_ADDRESSES, key_slice(&k), key_slice(&at));
     }
 }

@@ -12,8 +12,8 @@
 
 enum { IP_MAX = 16 };
 
-/* Read the IP literal @text; IPv4 in IPv6 counts as IPv4. Returns 4 or 16, the bytes in @ip; 0 for
- * anything else. */
+/* Read the IP literal that is the host_of() @text; IPv4 in IPv6 counts as IPv4. Returns 4 or 16,
+ * the bytes in @ip; 0 for anything else. */
 size_t reg_ip_parse(struct slice text, uint8_t ip[IP_MAX]);
 
 /* Appends the lower-case names of the nodes that have @address, and of those that have an instance
