@@ -127,6 +127,7 @@ static void definition_warn(struct config *c, const struct definition *d, struct
     struct buf text = BUF_INIT;
     if (d->service_body != NULL) {
         advise_service(&a, &d->service);
+        advise_weights(&a, d->service_body->weights);
     }
     for (unsigned i = 0; i < d->n_checks; i++) {
         advise_check(&a, &d->checks[i]);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/net/host.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owned.h"
 
@@ -27,7 +28,7 @@ static uint16_t checked_port(const struct reg_check *check, const struct reg_ser
         rc = url_hostport_split(target, &url.host, &url.port, NULL);
     }
     const bool own =
-        rc == 0 && (slice_ieq(url.host, s->address) || reg_same_ip(url.host, s->address));
+        rc == 0 && (slice_ieq(url.host, host_of(s->address)) || reg_same_ip(url.host, s->address));
     return own ? url.port : 0;
 }
 
@@ -79,7 +80,7 @@ void liveness_read(struct liveness *out,
     } else if (port == 0 && has_ttl) {
         out->state = LIVENESS_SILENT;
     } else if (s->address.len > 0) {
-        choose_probe(out, s->address, port);
+        choose_probe(out, host_of(s->address), port);
     }
 }
 

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
+#include "base/net/host.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/superseded.h"
 
@@ -98,11 +99,11 @@ static void add_members(struct shared_ids *table,
                     compare_group_hashes) == NULL) {
             continue;
         }
-        table->entries[table->count++] =
-            (struct shared_entry){.group = group,
-                                  .key = hash64(hash64_mix(hash64(group, s.id)), s.address),
-                                  .registered = reg_registered_index(reader, &s),
-                                  .names_at = table->names.len};
+        table->entries[table->count++] = (struct shared_entry){
+            .group = group,
+            .key = hash64(hash64_mix(hash64(group, s.id)), host_of(s.address)),
+            .registered = reg_registered_index(reader, &s),
+            .names_at = table->names.len};
         buf_put_bytes(&table->names, s.node);
         buf_put_bytes(&table->names, s.id);
     }

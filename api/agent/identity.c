@@ -7,6 +7,7 @@
 #include "api/json/registration.h"
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "base/net/host.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/superseded.h"
 
@@ -135,14 +136,15 @@ void identity_advise_endpoint(struct api_req *r,
     if (!probed) {
         return;
     }
-    const bool is_ip = define_address_family(s->address) != 0;
+    const bool is_ip = define_address_family(host_of(s->address)) != 0;
     if (is_ip) {
         reg_owned_at(r->reader, &it, s->address);
     } else { /* host names and empty addresses have no index */
         reg_node_services(r->reader, &it, handler_node(r));
     }
     while (shared == NULL && search.rows++ < ENDPOINT_ROWS_MAX && reg_instances_next(&it, &other)) {
-        if (other.port == s->port && (is_ip || slice_ieq(other.address, s->address)) &&
+        if (other.port == s->port &&
+            (is_ip || slice_ieq(host_of(other.address), host_of(s->address))) &&
             !slice_ieq(other.name, s->name) && !slice_eq(other.id, s->id) &&
             acl_may(r->acl, ACL_SERVICE, other.name, ACL_READ)) {
             shared = identity_shared_check(r->reader, &search, &other);

@@ -7,6 +7,7 @@
 #include "api/endpoints/authorize_catalog.h"
 #include "api/endpoints/client_address.h"
 #include "api/endpoints/ownership.h"
+#include "base/net/host.h"
 
 /* ---- Registration ---- */
 
@@ -73,7 +74,8 @@ static bool registration_parse(struct api_req *r, struct target_call *call)
         handler_refuse(r, &error);
         return false;
     }
-    if (ownership_is_cluster_address(r, service->address)) {
+    advise_weights(&advice, body->weights);
+    if (ownership_is_cluster_address(r, host_of(service->address))) {
         service->origin = REG_ORIGIN_CLUSTER;
     } else {
         call->operation = &node_bound_registration;
@@ -99,6 +101,10 @@ static void registration_reset(struct api_req *r, struct registration *registrat
                                      .checks = registration->checks,
                                      .n_checks = command->n_checks};
     command->service.id = registration->id;
+    if (feature_upgrade_is_pending(reg_reader_feature_version(r->reader))) {
+        /* Before FEATURE_URL_ADDRESSES, some servers would not find the host in a URL. */
+        command->service.address = host_of(command->service.address);
+    }
     if (identity_is_unique(r, &command->service)) {
         command->flags |= REG_REG_UNIQUE_ID;
     }

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "api/endpoints/ownership.h"
+#include "base/net/host.h"
 
 static bool shared_ids_is_readable(const struct api_req *r, const struct reg_service *service)
 {
@@ -167,12 +168,12 @@ static void shared_ids_warn(struct api_req *r,
     struct reg_service other;
     if (reg_service_find(r->reader, command->node.name, service->id, &other) &&
         other.origin == REG_ORIGIN_CLUSTER) {
-        if (!slice_eq(other.address, service->address)) {
+        if (!slice_eq(host_of(other.address), host_of(service->address))) {
             advise_shared_id(advice, service->id, other.address, slice_of(NULL, 0));
         }
     } else if (shared_ids_find_elsewhere(r->reader, service->address, service->id, &other) &&
                shared_ids_is_readable(r, &other)) {
-        advise_doubtful_id(advice, service->id, other.address);
+        advise_doubtful_id(advice, service->id, host_of(other.address));
     }
 }
 

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "api/endpoints/ownership.h"
+#include "base/net/host.h"
 #include "base/net/ip.h"
 #include "registry/catalog/owned.h"
 #include "registry/wan_address.h"
@@ -126,10 +127,10 @@ void client_address_show_on_node(const struct api_req *r,
     wan_address_of_instance(&translated);
     buf_reset(storage);
     reg_list_begin(&map, storage);
-    add_tagged_address(&map, lan_names, s->address);
-    add_tagged_address(&map, wan_names, translated.address);
+    add_tagged_address(&map, lan_names, host_of(s->address));
+    add_tagged_address(&map, wan_names, host_of(translated.address));
     const struct reg_list tagged = reg_list_end(&map);
-    node->address = s->address;
+    node->address = host_of(s->address);
     node->tagged = buf_ok(storage) ? tagged : (struct reg_list){.raw.len = 0};
 }
 
@@ -248,10 +249,11 @@ static void rewrite_local_target(struct api_req *r,
     if (!is_own_name && !means_this_machine(target.host)) {
         return;
     }
-    const bool is_ipv6 = define_address_family(s->address) == 6;
+    const struct slice host = host_of(s->address);
+    const bool is_ipv6 = define_address_family(host) == 6;
     struct buf *text = api_buf(r);
     buf_add_slice(text, target.before_host);
-    buf_printf(text, is_ipv6 ? "[%.*s]" : "%.*s", (int)s->address.len, s->address.p);
+    buf_printf(text, is_ipv6 ? "[%.*s]" : "%.*s", SLICE_ARGS(host));
     buf_add_slice(text, target.after_host);
     if (!buf_ok(text)) {
         return; /* the warning about a local target applies */
@@ -261,13 +263,13 @@ static void rewrite_local_target(struct api_req *r,
         /* The certificate was issued for the original host. */
         check->probe.tls_server_name = target.host.len > 0 ? target.host : SLICE_LIT("localhost");
     }
-    advise_rewritten_target(a, check, target.host, s->address);
+    advise_rewritten_target(a, check, target.host, host);
 }
 
 static bool is_at_remote_client(struct api_req *r, const struct reg_service *s)
 {
     return client_address_is_enabled(r) && ownership_is_at_client(r, s) &&
-           ownership_is_remote_client(r, s->address);
+           ownership_is_remote_client(r, host_of(s->address));
 }
 
 void client_address_rewrite_checks(struct api_req *r,

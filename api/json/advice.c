@@ -10,12 +10,13 @@
 #include "api/json/decode.h"
 #include "api/json/registration.h"
 #include "base/duration.h"
+#include "base/net/host.h"
 #include "base/net/url.h"
 #include "registry/catalog/connection_watch.h"
 #include "registry/catalog/warmup.h"
 #include "registry/zones/zone.h"
 
-enum { LABEL_MAX = 63, HOST_MAX = 253, PORT_MAX = 65535, SHOWN_MAX = 64, SENTENCE_MAX = 448 };
+enum { LABEL_MAX = 63, PORT_MAX = 65535, SHOWN_MAX = 64, SENTENCE_MAX = 448 };
 
 #define MS INT64_C(1000000)
 #define SECOND (1000 * MS)
@@ -57,60 +58,10 @@ static void say(struct advice *a, const char *fmt, ...)
 
 /* ---- names and addresses ---- */
 
-static bool in_label(char c)
-{
-    char l = slice_lower(c);
-    return (l >= 'a' && l <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_';
-}
-
-/* The label of @s that begins at @from; its end is the next dot. */
-static struct slice label_at(struct slice s, size_t from)
-{
-    size_t to = from;
-    while (to < s.len && s.p[to] != '.') {
-        to++;
-    }
-    return slice_of(s.p + from, to - from);
-}
-
-static bool is_label(struct slice s)
-{
-    size_t n = 0;
-    while (n < s.len && in_label(s.p[n])) {
-        n++;
-    }
-    return n == s.len && n > 0 && n <= LABEL_MAX;
-}
-
-/* Labels between dots. */
-static bool is_name(struct slice s)
-{
-    for (size_t at = 0; at <= s.len; at += label_at(s, at).len + 1) {
-        if (!is_label(label_at(s, at))) {
-            return false;
-        }
-    }
-    return s.len <= HOST_MAX;
-}
-
-/* "10.0.0.300" is no name, either: the last label of one is no number (RFC 3696 2). */
-static bool is_host(struct slice s)
-{
-    s.len -= s.len > 1 && s.p[s.len - 1] == '.';
-    size_t last = s.len;
-    while (last > 0 && s.p[last - 1] != '.') {
-        last--;
-    }
-    bool number = true;
-    for (size_t i = last; i < s.len; i++) {
-        number = number && s.p[i] >= '0' && s.p[i] <= '9';
-    }
-    return is_name(s) && !number;
-}
-
 static void judge_address(struct advice *a, const char *field, struct slice address)
 {
-    if (address.len > 0 && define_address_family(address) == 0 && !is_host(address)) {
+    const bool is_url = address.len > 0 && memmem(address.p, address.len, "://", 3) != NULL;
+    if (address.len > 0 && !host_is_valid(is_url ? host_of(address) : address)) {
         say(a, "%s \"%s\" is not a valid IP address or host name: use a value such as \"10.0.0.5\"",
             field, show(address).text);
     }
@@ -126,7 +77,7 @@ static void judge_port(struct advice *a, const char *field, int32_t port)
 
 void advise_node(struct advice *a, const struct reg_node *n)
 {
-    if (!is_name(n->name)) {
+    if (!host_is_labels(n->name)) {
         say(a, "Node \"%s\" is not a valid DNS name: use letters, digits, '-' and '.'",
             show(n->name).text);
     }
@@ -143,11 +94,11 @@ void advise_node(struct advice *a, const struct reg_node *n)
 
 /* ---- services ---- */
 
-static void judge_weight(struct advice *a, const char *field, int32_t weight)
+void advise_weights(struct advice *a, const struct define_weights *w)
 {
-    if (weight < 0 || weight > PORT_MAX) { /* both are 16 bits of a SRV record */
-        say(a, "%s %d does not fit in an SRV record: use a value from 0 to %d", field, weight,
-            PORT_MAX);
+    if (w != NULL && w->passing == 0) {
+        say(a,
+            "Weights.Passing 0 counts as 1: to stop traffic to an instance, use maintenance mode");
     }
 }
 
@@ -184,7 +135,7 @@ void advise_meta(struct advice *a, const struct reg_service *s)
 
 void advise_service(struct advice *a, const struct reg_service *s)
 {
-    if (!is_label(s->name)) {
+    if (!host_is_labels(s->name) || memchr(s->name.p, '.', s->name.len) != NULL) {
         say(a,
             "Name \"%s\" is not a valid DNS label: use letters, digits and '-', at most %d "
             "characters",
@@ -192,8 +143,6 @@ void advise_service(struct advice *a, const struct reg_service *s)
     }
     judge_address(a, "Address", s->address);
     judge_port(a, "Port", s->port);
-    judge_weight(a, "Weights.Passing", s->weight_passing);
-    judge_weight(a, "Weights.Warning", s->weight_warning);
     advise_meta(a, s);
     struct rd it = reg_list_iter(s->tagged);
     struct slice name;
@@ -367,7 +316,8 @@ void advise_no_address(struct advice *a, struct slice node, struct slice client)
 void advise_client_address(struct advice *a, struct slice client, bool is_forwarded)
 {
     say(a,
-        "the service has no Address, so use_client_address set it to \"%s\", %s: if that is a proxy "
+        "the service has no Address, so use_client_address set it to \"%s\", %s: if that is a "
+        "proxy "
         "or a NAT gateway, set Address",
         show(client).text, is_forwarded ? "from X-Forwarded-For" : "the source of the connection");
 }
@@ -397,12 +347,12 @@ void advise_far_target(struct advice *a,
 {
     struct define_target target;
     if (define_check_target(c, &target) && url_is_loopback(target.host) &&
-        !url_is_loopback(s->address)) {
+        !url_is_loopback(host_of(s->address))) {
         say(a,
             "check \"%s\" targets \"%s\", which refers to the server \"%s\" because that server "
             "runs the check: use \"%s\" instead",
             show(c->check_id).text, show(target.host).text, show(node).text,
-            show(s->address).text);
+            show(host_of(s->address)).text);
     }
 }
 

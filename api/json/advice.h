@@ -23,6 +23,9 @@ struct advice {
 
 void advise_node(struct advice *a, const struct reg_node *n);
 void advise_service(struct advice *a, const struct reg_service *s);
+struct define_weights;
+/* Warns of the weights @w, which may be NULL, if they are zero and the default replaces them. */
+void advise_weights(struct advice *a, const struct define_weights *w);
 /* Reports only the metadata values that have no effect. advise_service() includes them. */
 void advise_meta(struct advice *a, const struct reg_service *s);
 void advise_check(struct advice *a, const struct reg_check *c);

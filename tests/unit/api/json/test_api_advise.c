@@ -64,6 +64,7 @@ static void what_works_is_not_spoken_of(void **state)
     (void)state;
     static const char *const bodies[] = {
         "{'Name':'web'}",
+        "{'Name':'web','Address':'http://db/a','Check':{'HTTP':'http://:80','Interval':'1s'}}",
         "{'Name':'my_web-2','Port':65535,'Address':'10.0.0.5','Weights':{'Passing':1,'Warning':0}}",
         "{'Name':'web','Address':'fd00::5','Port':80}",
         "{'Name':'web','Address':'db-1.example.com.','TaggedAddresses':"
@@ -92,7 +93,7 @@ static void what_does_not_work_is_named_with_its_cure(void **state)
         {"{'Name':'web','Address':'10.0.0.300'}",
          {"Address \"10.0.0.300\" is not a valid IP address or host name: use a value"}},
         {"{'Name':'web','Address':'10.0.0.5:80'}", {"Address \"10.0.0.5:80\" is not a valid"}},
-        {"{'Name':'web','Address':'http://db/a'}", {"Address \"http://db/a\" is not a valid"}},
+        {"{'Name':'web','Address':'http://*:80'}", {"Address \"http://*:80\" is not a valid"}},
         {"{'Name':'web','TaggedAddresses':{'wan':{'Address':'a b','Port':70000}}}",
          {"TaggedAddresses \"a b\" is not a valid",
           "Port of TaggedAddresses 70000 is not a valid port"}},
@@ -134,12 +135,12 @@ static void records_of_the_catalog_are_judged_likewise(void **state)
                              {"Node \"a b\" is not a valid", "Address of the node \"1.2.3.4:5\""}});
     a = (struct advice){.full = false};
     advise_node(&a, &(struct reg_node){.name = SLICE_LIT("db.example.com")});
-    advise_service(&a, &(struct reg_service){.name = SLICE_LIT("s"), .weight_passing = 70000});
+    advise_weights(&a, &(struct define_weights){0, 0});
     advise_check(&a, &(struct reg_check){.check_id = SLICE_LIT("c"),
                                          .status = SLICE_LIT("up"),
                                          .probe.deregister_after_ns = INT64_MAX});
     expect(&a, &(struct row){"catalog",
-                             {"Weights.Passing 70000 does not fit in an SRV record",
+                             {"Weights.Passing 0 counts as 1",
                               "DeregisterCriticalServiceAfter of check \"c\" has no effect without",
                               "Status \"up\" of check \"c\" is not valid"}});
 }
