@@ -9,6 +9,7 @@
 #include "agent/config/loader.h"
 #include "api/json/registration.h"
 #include "base/duration.h"
+#include "base/net/host.h"
 #include "base/net/ip.h"
 #include "base/text/json_member.h"
 #include "base/text/syntax_error.h"
@@ -104,20 +105,6 @@ int definition_read_path(struct cli_call *call, json_t *list, const char *path, 
 }
 
 /* ---- flags ---- */
-
-/* Rejects an address that no client could use. Host names are not checked. */
-static int check_service_address(const char *flag, const char *text, struct errmsg *e)
-{
-    const char *colon = strchr(text, ':');
-    bool v6 = colon != NULL && strchr(colon + 1, ':') != NULL;
-    if (text[0] == '[' || (colon != NULL && !v6)) {
-        return err_set(e, E_INVAL, "%s %s: expected an address without a port or brackets", flag,
-                       text);
-    }
-    bool v4 = text[0] != '\0' && text[strspn(text, "0123456789.")] == '\0';
-    bool good = (!v6 && !v4) || ip_version(slice_str(text)) != 0;
-    return good ? 0 : err_set(e, E_INVAL, "%s %s: not an IP address", flag, text);
-}
 
 /* Parses "name=address:port". Returns {"Address": ..., "Port": ...}, or NULL if it is invalid. */
 static json_t *tagged_address(const char *text, char name[64])
@@ -233,9 +220,7 @@ int definition_apply_flags(json_t *service, const struct definition_flags *given
     json_t *tagged = definition_member(service, "TaggedAddresses", json_object());
     /* Consul does not know the field Routes, so it is omitted if it is empty. */
     json_t *routes = given->route.n > 0 ? definition_member(service, "Routes", json_array()) : NULL;
-    if (definition_set_numbers(service, given, e) != 0 ||
-        (given->address != NULL && check_service_address("-address", given->address, e) != 0) ||
-        put_pairs(meta, &given->meta, e) != 0 ||
+    if (definition_set_numbers(service, given, e) != 0 || put_pairs(meta, &given->meta, e) != 0 ||
         append_strings(tags, "-tag", &given->tag, e) != 0 ||
         append_strings(routes, "-route", &given->route, e) != 0 ||
         definition_check_duration("-warmup", given->warmup, 1, WARMUP_MAX_S, e) != 0 ||
@@ -254,9 +239,6 @@ int definition_apply_flags(json_t *service, const struct definition_flags *given
         if (address == NULL || json_object_set_new(tagged, name, address) != 0) {
             return err_set(e, E_INVAL, "-tagged-address %s: not of the form name=address:port",
                            given->tagged_address.items[i]);
-        }
-        if (check_service_address("-tagged-address", object_str(address, "Address"), e) != 0) {
-            return E_INVAL;
         }
     }
     return 0;
@@ -315,14 +297,14 @@ static json_t *definition_check_target(const json_t *service,
         (void)err_set(e, E_INVAL, "%s: the instance has no port; add -port", flag->name);
         return NULL;
     }
-    const char *host = object_str(service, "Address");
-    const bool is_v6 = strchr(host, ':') != NULL;
-    json_t *target = !is_relative
-                         ? json_string(value)
-                         : json_sprintf("%s%s%s%s:%lld%s", is_http ? "http://" : "",
-                                        is_v6 ? "[" : "", host[0] != '\0' ? host : "127.0.0.1",
-                                        is_v6 ? "]" : "", definition_port(service),
-                                        !is_http && strcmp(value, "/") == 0 ? "" : value);
+    const char *address = object_str(service, "Address");
+    const struct slice host = host_of(slice_str(address[0] != '\0' ? address : "127.0.0.1"));
+    const bool is_v6 = ip_version(host) == 6;
+    json_t *target =
+        !is_relative ? json_string(value)
+                     : json_sprintf("%s%s%.*s%s:%lld%s", is_http ? "http://" : "", is_v6 ? "[" : "",
+                                    SLICE_ARGS(host), is_v6 ? "]" : "", definition_port(service),
+                                    !is_http && strcmp(value, "/") == 0 ? "" : value);
     const struct reg_check check = {
         .probe = {.kind = is_http  ? REG_PROBE_HTTP
                           : is_tcp ? REG_PROBE_TCP

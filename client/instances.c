@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "base/net/host.h"
 #include "client/traffic_split.h"
 
 enum { FULL_PERCENT = 100 };
@@ -38,6 +39,17 @@ static const char *keep(struct instances *s, json_t *string)
     s->failed = json_array_append(s->strings, string) != 0 || s->failed;
     s->hash = hash64(s->hash, slice_of(text, strlen(text) + 1));
     return text;
+}
+
+static const char *keep_host(struct instances *s, const json_t *address)
+{
+    const char *text = json_string_value(address);
+    const struct slice host = host_of(slice_str(text != NULL ? text : ""));
+    json_t *copy = json_stringn(host.p, host.len);
+    s->failed = s->failed || copy == NULL;
+    text = keep(s, copy);
+    json_decref(copy);
+    return s->failed ? "" : text;
 }
 
 static const char *const *keep_tags(struct instances *s, const json_t *tags)
@@ -131,7 +143,7 @@ static void add_item(struct instances *s, const json_t *entry, const char *weigh
     item->list = s;
     item->public = (struct rollcall_instance){
         .id = keep(s, json_object_get(service, "ID")),
-        .address = keep(s, address),
+        .address = keep_host(s, address),
         .port = small(json_object_get(service, "Port"), 0),
         .weight = small(json_object_get(json_object_get(service, "Weights"), weight_name), 1),
         .tags = keep_tags(s, json_object_get(service, "Tags")),

@@ -1,6 +1,7 @@
 /* Plain rules, in the order in which Consul applies them (api/consul.md 5.2). */
 #include "dns/place.h"
 
+#include "base/net/host.h"
 #include "base/net/ip.h"
 
 struct dns_place dns_place_of(struct slice text)
@@ -11,8 +12,8 @@ struct dns_place dns_place_of(struct slice text)
         return place;
     }
     place.kind = DNS_PLACE_HOST;
-    place.host = text;
-    if (ip_parse(text, &ip)) {
+    place.host = host_of(text);
+    if (ip_parse(place.host, &ip)) {
         ip = ip_unmap(ip);
         place.kind = ip.len == IPV4_LEN ? DNS_PLACE_V4 : DNS_PLACE_V6;
         memcpy(place.ip, ip.bytes, sizeof place.ip);
@@ -80,7 +81,7 @@ static struct dns_place place_service(const struct reg_service *service,
                                       uint16_t type,
                                       struct slice asked)
 {
-    struct slice own = address_choose(service->address, service->tagged, type);
+    struct slice own = host_of(address_choose(service->address, service->tagged, type));
     if (own.len == 0) {
         return place_node(node, type);
     }

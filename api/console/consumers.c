@@ -5,6 +5,7 @@
 
 #include "api/endpoints/common.h"
 #include "api/gateways/route_table.h"
+#include "base/net/host.h"
 #include "base/net/ip.h"
 #include "base/text/json_emit.h"
 #include "registry/feature.h"
@@ -206,9 +207,9 @@ static struct unidentified unidentified_of(struct api_req *r, struct slice servi
             continue;
         }
         if (s.address.len > 0) {
-            unidentified_add_host(view, s.address, &out);
+            unidentified_add_host(view, host_of(s.address), &out);
         } else if (reg_node_find(r->reader, s.node, &node)) {
-            unidentified_add_host(view, node.address, &out);
+            unidentified_add_host(view, host_of(node.address), &out);
         }
     }
     reg_iter_end(&it);

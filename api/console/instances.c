@@ -8,6 +8,7 @@
 #include "api/endpoints/common.h"
 #include "api/history/author_name.h"
 #include "api/json/render.h"
+#include "base/net/host.h"
 #include "base/text/moment.h"
 #include "registry/catalog/owned.h"
 #include "registry/history/changelog.h"
@@ -51,7 +52,7 @@ static bool is_in_place(const struct api_req *r,
     const struct slice address = api_value(r, "address");
     const struct slice zone = api_value(r, "zone");
     return (address.len == 0 ||
-            slice_ieq(s->address.len > 0 ? s->address : node->address, address)) &&
+            slice_ieq(host_of(s->address.len > 0 ? s->address : node->address), address)) &&
            (zone.len == 0 || slice_eq(zone_of_instance(s, node), zone));
 }
 

@@ -1,6 +1,7 @@
 /* A snapshot keeps the instances of a service in the order of the store, so the join is a merge. */
 #include "api/console/placed_instances.h"
 
+#include "base/net/host.h"
 #include "registry/catalog/service_names.h"
 #include "registry/zones/zone.h"
 
@@ -11,7 +12,8 @@ static struct placement placement_of(struct reg_reader *rd,
 {
     static const struct reg_node no_node;
     if (record->origin == REG_ORIGIN_CLUSTER) {
-        return (struct placement){true, record->address, zone_of_instance(record, &no_node)};
+        return (struct placement){true, host_of(record->address),
+                                  zone_of_instance(record, &no_node)};
     }
     if (!slice_eq(node->name, record->node) && !reg_node_find(rd, record->node, node)) {
         *node = no_node; /* the node is being deleted */

@@ -12,6 +12,7 @@
 #include "api/json/render.h"
 #include "base/clock.h"
 #include "base/encoding.h"
+#include "base/net/host.h"
 #include "base/rand.h"
 #include "registry/acl/acl_grant.h"
 #include "registry/catalog/coord.h"
@@ -353,7 +354,7 @@ static struct slice node_of_client(struct api_req *r)
     struct reg_node n;
     reg_nodes(r->reader, &it);
     while (from.len > 0 && name.len == 0 && reg_nodes_next(&it, &n)) {
-        name = slice_eq(n.address, from) ? n.name : name;
+        name = slice_eq(host_of(n.address), from) ? n.name : name;
     }
     reg_iter_end(&it);
     return name;

@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "base/hash_map.h"
+#include "base/net/host.h"
 #include "base/net/ip.h"
 #include "registry/selection/candidate.h"
 
@@ -111,7 +112,8 @@ static bool split_instance_answers(const struct reg_service *instance,
         address = split_tagged_or(node->tagged, name, node->address);
     }
     struct ip ip;
-    return ip_parse(address, &ip) ? (ip_unmap(ip).len == IPV6_LEN) == is_ipv6 : address.len > 0;
+    return ip_parse(host_of(address), &ip) ? (ip_unmap(ip).len == IPV6_LEN) == is_ipv6
+                                           : address.len > 0;
 }
 
 struct split_family_gap split_lookups_find_family_gap(struct reg_reader *reader,

@@ -4,6 +4,7 @@
 #include "api/endpoints/common.h"
 #include "api/explain/explain.h"
 #include "base/duration.h"
+#include "base/net/host.h"
 #include "base/net/http_client.h"
 #include "base/net/url.h"
 #include "base/text/json.h"
@@ -82,7 +83,7 @@ static const char *agent_url(struct api_req *r,
         out->fix = handler_printf(r, "%s Run this command on node %.*s.", out->fix,
                                   SLICE_ARGS(check->node));
     } else {
-        host = node.address;
+        host = host_of(node.address);
     }
     /* Servers announce their HTTP port to each other, but not their HTTPS port. */
     struct explain *query = r->user;

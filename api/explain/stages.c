@@ -6,6 +6,7 @@
 #include "api/gateways/formats/formats.h"
 #include "api/gateways/route_address.h"
 #include "base/clock.h"
+#include "base/net/host.h"
 #include "base/net/url.h"
 #include "base/text/labels.h"
 #include "registry/acl/acl_rules.h"
@@ -159,10 +160,11 @@ static enum explain_stage first_failed_stage(const struct explain *x, struct exp
 
 struct explain_result explain_evaluate(const struct explain *x, const struct reg_service *s)
 {
-    struct explain_result out = {.service = s, .address = s->address, .fix = "", .command = ""};
+    struct explain_result out = {
+        .service = s, .address = host_of(s->address), .fix = "", .command = ""};
     struct reg_node node;
     if ((out.address.len == 0 || x->zone_aware) && reg_node_find(x->r->reader, s->node, &node)) {
-        out.address = out.address.len > 0 ? out.address : node.address;
+        out.address = out.address.len > 0 ? out.address : host_of(node.address);
         out.zone = zone_of_instance(s, &node);
     }
     reg_condition(x->r->reader, s, &out.condition);

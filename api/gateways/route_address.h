@@ -4,9 +4,6 @@
 
 #include "api/gateways/gateway_plan.h"
 
-/* Is @s an address of IPv6, or labels of letters, digits, "-" and "_", as host names and addresses
- * of IPv4 have them? For "no..name" or "[a:b]" HAProxy refuses a whole file. Pure. */
-bool route_address_is_valid(struct slice s);
 /* Returns true if a configuration can contain the address and port of @b. Others are omitted. */
 bool route_backend_is_reachable(const struct route_backend *b);
 

@@ -2,6 +2,7 @@
 #include "api/gateways/route_fallback.h"
 
 #include "api/gateways/route_address.h"
+#include "base/net/host.h"
 #include "registry/catalog/warmup.h"
 #include "registry/routes/route_fallback.h"
 
@@ -43,7 +44,7 @@ unsigned route_fallback_list(struct api_req *r,
            route_fallback_next(&instances, subset, port, &instance)) {
         const struct route_backend backend = {.id = instance.id,
                                               .node = instance.node,
-                                              .address = instance.address,
+                                              .address = host_of(instance.address),
                                               .port = instance.port,
                                               .weight = instance.weight,
                                               .full_weight = instance.weight,

@@ -7,6 +7,7 @@
 #include "api/history/deregistration.h"
 #include "api/history/revision.h"
 #include "base/hash.h"
+#include "base/net/host.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/kv/reserved_keys.h"
 #include "registry/query/members.h"
@@ -18,7 +19,7 @@ static void set_instance(struct event *e, const struct reg_service *s)
     e->service = s->name;
     e->instance = s->id;
     e->node = s->node;
-    e->subject = hash64_pair(is_cluster_owned ? s->address : s->node, s->id);
+    e->subject = hash64_pair(is_cluster_owned ? host_of(s->address) : s->node, s->id);
     e->shows_node = !is_cluster_owned && slice_eq(s->id, s->name);
 }
 

@@ -21,41 +21,24 @@ int define_address_family(struct slice address)
 
 static const char *const typed_addresses[] = {"lan_ipv4", "wan_ipv4", "lan_ipv6", "wan_ipv6"};
 
-int define_tagged_check(struct reg_list tagged, bool packed, struct define_error *e)
+/* Returns true if @address belongs to @family. A mapped IPv4 address belongs to both. */
+static bool is_of_family(struct slice address, int family)
 {
-    struct rd it = reg_list_iter(tagged);
-    struct slice name;
-    struct slice value;
-    while (reg_list_next(&it, &name) && reg_list_next(&it, &value)) {
-        struct slice address = value;
-        int32_t port = -1;
-        if (packed && !decode_addr_split(value, &address, &port)) {
-            continue;
-        }
-        size_t len = address.len;
-        if (define_address_take(&address, -1, "TaggedAddresses", e) != 0) {
-            return E_INVAL;
-        }
-        if (address.len != len) {
-            return define_refuse(e, 400, "Invalid TaggedAddresses: write \"%.*s\" as \"%.*s\"",
-                                 name.len > 64 ? 64 : (int)name.len, name.p,
-                                 address.len > 128 ? 128 : (int)address.len, address.p);
-        }
-    }
-    return 0;
+    struct ip ip;
+    return ip_parse(address, &ip) &&
+           (family == 4 ? ip_unmap(ip).len == IPV4_LEN : ip.len == IPV6_LEN);
 }
 
-/* lan_ipv4 and its like must be of their family. */
+/* lan_ipv4 and its like must be of their family. Consul does not examine wan_ipv6. */
 static int check_tagged(const struct reg_list tagged, struct define_error *e)
 {
-    for (size_t i = 0; i < 4; i++) {
+    for (size_t i = 0; i < 3; i++) {
         struct slice packed;
         struct slice address;
         int32_t port;
         int family = i < 2 ? 4 : 6;
         if (reg_map_get(tagged, typed_addresses[i], &packed) &&
-            decode_addr_split(packed, &address, &port) &&
-            define_address_family(address) != family) {
+            decode_addr_split(packed, &address, &port) && !is_of_family(address, family)) {
             return define_refuse(e, 500,
                                  "Service tagged address \"%s\" must be a valid ipv%d address",
                                  typed_addresses[i], family);
@@ -87,7 +70,7 @@ static struct reg_list inject_tagged(const struct decode_memory *m,
                                      struct slice address,
                                      int32_t port)
 {
-    int family = define_address_family(address);
+    int family = is_of_family(address, 4) ? 4 : define_address_family(address);
     if (family == 0) {
         return tagged;
     }
@@ -139,7 +122,8 @@ static const char *meta_pair_fault(struct slice key, struct slice value)
     if (key.len > META_KEY_MAX) {
         return "Key is too long (limit: 128 characters)";
     }
-    if (slice_starts(key, SLICE_LIT("consul-"))) {
+    /* Consul's mesh gateways register that key. */
+    if (slice_starts(key, SLICE_LIT("consul-")) && !slice_is(key, "consul-wan-federation")) {
         return "Key prefix 'consul-' is reserved for internal use";
     }
     return value.len > META_VALUE_MAX ? "Value is too long (limit: 512 characters)" : NULL;
@@ -382,11 +366,6 @@ int define_agent_service(const struct decode_memory *m,
     s->origin = REG_ORIGIN_AGENT;
     const char *around = rules->files ? "" : "Validation failed: 1 error occurred:\n\t* ";
     if (define_ports_take(m, d, s, 400, around, e) != 0) {
-        return E_INVAL;
-    }
-    if ((define_address_take(&s->address, s->port, "Address", e) != 0 ||
-         define_tagged_check(d->tagged, true, e) != 0) &&
-        !rules->files) {
         return E_INVAL;
     }
     if (service_checks(m, rules, d, s, checks, n_checks, e) != 0 ||

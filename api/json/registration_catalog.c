@@ -45,10 +45,6 @@ int define_catalog_service(const struct decode_memory *m,
     if (define_ports_take(m, d, s, 500, "1 error occurred:\n\t* ", e) != 0) {
         return E_INVAL;
     }
-    if (define_address_take(&s->address, s->port, "Address", e) != 0 ||
-        define_tagged_check(d->tagged, true, e) != 0) {
-        return E_INVAL;
-    }
     char prefix[256];
     (void)snprintf(prefix, sizeof prefix,
                    "failed inserting service: Invalid Service Meta for node %.*s and serviceID "
@@ -234,14 +230,14 @@ int define_node_check(struct slice name, struct slice id, struct define_error *e
         return E_INVAL;
     }
     if (id.len > 0 && id.len != 36) {
-        return define_refuse(e, 500, "Bad node ID: uuid string is wrong length");
+        return define_refuse(e, 400, "Bad node ID: uuid string is wrong length");
     }
     for (size_t i = 0; i < id.len; i++) {
         bool dash = i == 8 || i == 13 || i == 18 || i == 23;
         char c = slice_lower(id.p[i]);
         if (dash ? c != '-' : !((c >= '0' && c <= '9') || (c >= 'a' && c <= 'f'))) {
             return define_refuse(
-                e, 500, "Bad node ID: %s",
+                e, 400, "Bad node ID: %s",
                 dash ? "uuid is improperly formatted" : "invalid byte in uuid string");
         }
     }
@@ -264,9 +260,7 @@ int define_txn_node_record(const struct define_register *d,
         .meta = d->meta,
         .locality = d->locality,
     };
-    return define_address_take(&n->address, -1, "Address", e) != 0
-               ? E_INVAL
-               : define_tagged_check(d->tagged, false, e);
+    return 0;
 }
 
 int define_catalog_node(const struct define_register *d, struct reg_node *n, struct define_error *e)

@@ -14,14 +14,6 @@ struct slice define_printf(const struct decode_memory *m, const char *fmt, ...)
 
 /* Is one of them too long? 0 or E_INVAL. */
 int define_name_check(struct slice name, struct slice id, int status, struct define_error *e);
-/* An address that was written as a URL, or with a port: keep the host, if that is plainly all that
- * was meant beside @port (-1: there is none). Else E_INVAL with @e, which names @field. */
-int define_address_take(struct slice *address,
-                        int32_t port,
-                        const char *field,
-                        struct define_error *e);
-/* The same of all in a list; @packed as DECODE_ADDRS does it. 0 or E_INVAL. */
-int define_tagged_check(struct reg_list tagged, bool packed, struct define_error *e);
 /* What is wrong with @meta, behind @prefix. 0 or E_INVAL. */
 int define_meta_check(struct reg_list meta, int status, const char *prefix, struct define_error *e);
 /* The ports of @d to @s: the only one, or several by name with the default one as `port`. @status

@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "base/escape.h"
+#include "base/net/ip.h"
 #include "base/text/suggest.h"
 #include "cli/columns.h"
 #include "cli/instance.h"
@@ -135,7 +136,7 @@ static void cell_instance_address(struct table *t, const json_t *entry)
     } else if (port == 0) {
         buf_add_str(&text, host);
     } else {
-        const bool needs_brackets = strchr(host, ':') != NULL && host[0] != '[';
+        const bool needs_brackets = ip_version(slice_str(host)) == 6;
         buf_printf(&text, needs_brackets ? "[%s]:%lld" : "%s:%lld", host, port);
     }
     for (size_t i = 0; i < json_array_size(ports); i++) {

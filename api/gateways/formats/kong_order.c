@@ -14,6 +14,7 @@
 #include "api/gateways/formats/kong.h"
 #include "api/gateways/rules/overlap.h"
 #include "base/hash.h"
+#include "base/net/host.h"
 #include "base/net/ip.h"
 #include "base/vector.h"
 
@@ -41,17 +42,15 @@ static bool is_wildcard(struct slice host)
 bool kong_accepts_host(struct slice host)
 {
     const bool is_ipv6 = host.len > 0 && memchr(host.p, ':', host.len) != NULL;
-    bool is_name = false;
     for (size_t i = 0; i < host.len; i++) {
         const char c = slice_lower(host.p[i]);
         const bool ends_label = i + 1 == host.len || host.p[i + 1] == '.';
-        is_name = is_name || (c >= 'a' && c <= 'z') || c == '-' || c == '_';
         if ((c == '-' && ends_label) ||
             (c == '.' && (is_ipv6 || i == 0 || (ends_label && i + 1 < host.len)))) {
             return false; /* this includes "::ffff:10.0.0.1" */
         }
     }
-    return route_address_is_valid(host) && (is_name || ip_version(host) != 0);
+    return host_is_valid(host);
 }
 
 static bool kong_accepts_route_host(struct slice host)

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "api/gateways/formats/common.h"
+#include "base/net/host.h"
 #include "registry/zones/zone.h"
 
 static void prometheus_put_target(const struct gateway_plan *plan,
@@ -34,10 +35,10 @@ static void prometheus_put_service(const struct gateway_plan *plan,
     struct reg_service instance;
     reg_instances(plan->reader, &it, name);
     while (reg_instances_next(&it, &instance)) {
-        struct route_backend target = {.address = instance.address, .port = instance.port};
+        struct route_backend target = {.address = host_of(instance.address), .port = instance.port};
         struct reg_node node;
         if (reg_node_find(plan->reader, instance.node, &node)) {
-            target.address = target.address.len > 0 ? target.address : node.address;
+            target.address = target.address.len > 0 ? target.address : host_of(node.address);
             target.zone = zone_of_instance(&instance, &node);
         }
         if (route_backend_is_reachable(&target)) {

@@ -355,7 +355,7 @@ def test_errors_that_clients_compare_have_no_hint(node):
         ("PUT", "catalog/register", "{}", 500),
         ("PUT", "event/fire/a?node=%28", "", 500),
         ("PUT", "catalog/register", "{", 400),
-        ("PUT", "agent/service/register", {"Name": "a", "Address": "http://10.1.0.50/x"}, 400),
+        ("PUT", "agent/service/register", {"Name": "a", "Address": "0.0.0.0"}, 400),
     ],
 )
 def test_client_errors_have_consuls_status(node, method, target, body, status):

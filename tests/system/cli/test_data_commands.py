@@ -205,20 +205,22 @@ def test_services_register_explains_an_invalid_file(node, tmp_path, case):
     assert_nothing_registered(node)
 
 
-@pytest.mark.parametrize(
-    ("argument", "message"),
-    [
-        ("-address=1.2.3.4:80", "without a port"),
-        ("-address=999.1.1.1", "not an IP"),
-        ("-address=[::1]:80", "without a port"),
-        ("-address=1::2::3", "not an IP"),
-        ("-tagged-address=lan=999.1.1.1:80", "not an IP"),
-        ("web.hcl", "cannot be combined"),
-    ],
-)
-def test_services_register_rejects_invalid_arguments(node, argument, message):
-    assert message in node.output("services", "register", "-name=a", argument, status=1)
+def test_services_register_rejects_flags_beside_a_file(node):
+    assert "cannot be combined" in node.output("services", "register", "-name=a", "a.hcl", status=1)
     assert_nothing_registered(node)
+
+
+def test_services_register_accepts_any_address_and_warns_of_an_invalid_one(node):
+    register = "services", "register", "-name=a", "-port=1"
+    assert "not a valid IP address" in node.output(*register, "-address=999.1.1.1")
+    assert "not a valid" not in node.output(*register, "-address=http://127.0.0.1", "-check-http=/")
+    assert node.get("/v1/agent/service/a")["Address"] == "http://127.0.0.1"
+    node.output("services", "deregister", "-id=a")
+
+
+def test_an_address_from_a_crlf_file_is_explained(node):
+    env = {"CONSUL_HTTP_ADDR": node.http_address + "\r"}
+    assert "CRLF" in node.output("members", env=env, status=1)
 
 
 def test_maint_enables_lists_and_disables_maintenance(node):

@@ -104,6 +104,18 @@ def test_upgrade_waits_for_the_operator(server):
     assert node.get(STATUS)["Finalized"] and checkpoint_version(node) == supported
 
 
+def test_a_url_in_an_address_is_stored_only_after_the_finalization(server):
+    node = start_unfinalized(server)
+
+    def register():
+        node.put("/v1/agent/service/register", {"Name": "url", "Address": "http://127.0.1.4"})
+        return [entry["ServiceAddress"] for entry in node.get("/v1/catalog/service/url")]
+
+    assert register() == ["127.0.1.4"]
+    finalize(node)
+    assert register() == ["http://127.0.1.4"]
+
+
 def test_data_of_a_later_release_is_refused_unchanged(server):
     node = server()
     supported = node.get(STATUS)["SupportedFeatureVersion"]

@@ -296,53 +296,6 @@ static void an_ip_address_is_also_the_typed_lan_and_wan_address(void **state)
     }
 }
 
-static void an_address_that_cannot_be_meant_is_mended_or_refused(void **state)
-{
-    (void)state;
-    static const struct {
-        const char *address;
-        int port;
-        const char *taken; /* NULL: refused */
-    } rows[] = {
-        {"http://10.1.0.50", 80, "10.1.0.50"},
-        {"https://db.example.test/", 0, "db.example.test"},
-        {"http://10.1.0.50:8080", 8080, "10.1.0.50"},
-        {"10.1.0.50:8080", 8080, "10.1.0.50"},
-        {"[2001:db8::7]", 80, "2001:db8::7"},
-        {"http://[2001:db8::7]:80", 80, "2001:db8::7"},
-        {"2001:db8::7", 80, "2001:db8::7"},
-        {"db_1.example.test", 80, "db_1.example.test"},
-        {"", 80, ""},
-        {"10.1.0.50:8080", 80, NULL},
-        {"10.1.0.50:8080", 0, NULL},
-        {"http://10.1.0.50/api", 80, NULL},
-        {"http://", 80, NULL},
-    };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        for (int kind = 0; kind < 2; kind++) {
-            struct test_memory t = {NULL};
-            struct decode_memory m = test_memory(&t);
-            struct define_service d = {.name = SLICE_LIT("s"),
-                                       .address = slice_str(rows[i].address),
-                                       .port = rows[i].port};
-            struct define_rules rules = {.scripts = false};
-            struct define_error e = {.status = 0};
-            struct reg_service s;
-            struct reg_check *checks;
-            unsigned n;
-            int rc = kind == 0 ? define_agent_service(&m, &rules, &d, &s, &checks, &n, &e)
-                               : define_catalog_service(&m, &d, SLICE_LIT("n"), &s, &e);
-            print_message("%s %d: %s\n", rows[i].address, rows[i].port, e.text.text);
-            assert_int_equal(rc, rows[i].taken == NULL ? E_INVAL : 0);
-            assert_true(rc == 0 ? slice_is(s.address, rows[i].taken)
-                                : strncmp(e.text.text, "Invalid Address \"", 17) == 0);
-            rules.files = true; /* only warned about */
-            assert_int_equal(define_agent_service(&m, &rules, &d, &s, &checks, &n, &e), 0);
-            test_memory_fini(&t);
-        }
-    }
-}
-
 static void script_checks_are_taken_where_scripts_are_enabled(void **state)
 {
     (void)state;
@@ -452,7 +405,7 @@ static void catalog_registrations_are_refused_with_consuls_texts(void **state)
         {"{}", "Must provide node", 0},
         {"{\"Node\":\"n\"}", "Must provide address if SkipNodeUpdate is not set", 0},
         {"{\"Node\":\"n\",\"Address\":\"1.1.1.1\",\"ID\":\"not-a-uuid\"}",
-         "Bad node ID: uuid string is wrong length", 0},
+         "Bad node ID: uuid string is wrong length", 400},
         {"{\"Node\":\"n\",\"Address\":\"a\",\"Service\":{\"ID\":\"x\"}}",
          "Must provide service name (Service.Service) when service ID is provided", 0},
         {"{\"Node\":\"n\",\"Address\":\"a\",\"Service\":{}}",
@@ -482,12 +435,6 @@ static void catalog_registrations_are_refused_with_consuls_texts(void **state)
          0},
         {"{\"Node\":\"n\",\"Address\":\"a\",\"Check\":{\"Node\":\"other\",\"CheckID\":\"x\"}}",
          "check node \"other\" does not match node \"n\"", 0},
-        {"{\"Node\":\"n\",\"Address\":\"10.0.0.1:80\"}",
-         "Invalid Address \"10.0.0.1:80\": specify only the IP address or host name, and put "
-         "the port in Port",
-         400},
-        {"{\"Node\":\"n\",\"Address\":\"a\",\"TaggedAddresses\":{\"lan\":\"http://b\"}}",
-         "Invalid TaggedAddresses: write \"lan\" as \"b\"", 400},
         {"{\"Node\":\"n\",\"SkipNodeUpdate\":true}", NULL, 0},
         {"{\"Node\":\"n\",\"Address\":\"a\",\"Check\":{\"CheckID\":\"x\",\"Status\":\"odd\"}}",
          NULL, 0},
@@ -634,7 +581,6 @@ int main(void)
         cmocka_unit_test(an_empty_check_object_is_no_check),
         cmocka_unit_test(an_ip_address_is_also_the_typed_lan_and_wan_address),
         cmocka_unit_test(of_several_kinds_of_check_one_is_chosen),
-        cmocka_unit_test(an_address_that_cannot_be_meant_is_mended_or_refused),
         cmocka_unit_test(script_checks_are_taken_where_scripts_are_enabled),
         cmocka_unit_test(checks_are_refused_with_consuls_texts),
         cmocka_unit_test(catalog_registrations_are_refused_with_consuls_texts),
