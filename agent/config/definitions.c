@@ -248,7 +248,8 @@ static void definition_warn_of_unknown_service(struct config *c, const struct de
                    "%s \"%.*s\": service_id \"%.*s\" is not the ID of a service in the "
                    "configuration. Correct it, or register that service through the API; otherwise "
                    "the check is rejected",
-                   d->origin, SLICE_ARGS(d->checks[0].check_id), SLICE_ARGS(d->checks[0].service_id));
+                   d->origin, SLICE_ARGS(d->checks[0].check_id),
+                   SLICE_ARGS(d->checks[0].service_id));
     (void)config_list_add(c, &c->warnings, text); /* a full list has enough warnings */
 }
 
@@ -274,7 +275,8 @@ static void definition_warn_of_replacement(struct config *c, size_t index)
     const struct definition *d = &c->definitions.items[index];
     const struct definition *later = definitions_find_replacement(&c->definitions, index);
     if (later != NULL && strcmp(later->text, d->text) != 0) {
-        config_warn(c, "%s \"%.*s\" is replaced by a definition with the same ID (%s); "
+        config_warn(c,
+                    "%s \"%.*s\" is replaced by a definition with the same ID (%s); "
                     "remove it or change its id",
                     d->origin, SLICE_ARGS(definition_id(d)), later->origin);
     }

@@ -69,17 +69,28 @@ CLIENTS = {
         ("PUT /v1/txn", [{"KV": {"Verb": "get-or-empty", "Key": f"v/{n}"}} for n in range(128)]),
         "GET /v1/kv/app/?keys=&separator=%2F",
         service("vault", ID="vault:127.0.0.1:8200", Tags=["standby"]),
-        ("PUT /v1/agent/check/register", {"Name": "sealed", "ServiceID": "vault:127.0.0.1:8200"} | TTL),
+        (
+            "PUT /v1/agent/check/register",
+            {"Name": "sealed", "ServiceID": "vault:127.0.0.1:8200"} | TTL,
+        ),
         "PUT /v1/agent/check/fail/sealed?note=Vault+Sealed",
     ],
     "nomad": [
         (
             f"{REGISTER}?replace-existing-checks=true",
-            service("nomad", Meta={"external-source": "nomad"}, Weights={"Passing": 1, "Warning": 1})[1],
+            service(
+                "nomad", Meta={"external-source": "nomad"}, Weights={"Passing": 1, "Warning": 1}
+            )[1],
         ),
         (
             "PUT /v1/agent/check/register",
-            {"ID": "_nomad-check-1", "Name": "n", "ServiceID": "nomad", "Interval": "10s", "TCP": "127.0.0.1:9"},
+            {
+                "ID": "_nomad-check-1",
+                "Name": "n",
+                "ServiceID": "nomad",
+                "Interval": "10s",
+                "TCP": "127.0.0.1:9",
+            },
         ),
         "GET /v1/agent/services?filter=Service+%3D%3D+nomad",
     ],
@@ -87,7 +98,10 @@ CLIENTS = {
         (CATALOG, {"Node": "ext", "Address": "ext.invalid", "Check": {"CheckID": "e"}}),
         "GET /v1/catalog/nodes?node-meta=external-node%3Atrue",
         ("PUT /v1/txn", [NULLS | {"KV": {"Verb": "delete-tree", "Key": "esm/", "Value": None}}]),
-        ("PUT /v1/txn", [NULLS | {"Check": {"Verb": "set", "Check": {"Node": "ext", "CheckID": "e"}}}]),
+        (
+            "PUT /v1/txn",
+            [NULLS | {"Check": {"Verb": "set", "Check": {"Node": "ext", "CheckID": "e"}}}],
+        ),
     ],
     "patroni": [
         (SESSION, {"name": "a", "checks": [], "lockdelay": "0.001s", "ttl": "15.0s"}),
@@ -120,7 +134,10 @@ CLIENTS = {
     "micronaut": ["GET /v1/kv/app?recurse=true&seperator=%2F"],
     "python-consul": [
         "GET /v1/kv/app/?recurse=1&keys=True",
-        (REGISTER, {"name": "py", "tagged_addresses": {"wan": {"address": "a.invalid", "port": 1}}}),
+        (
+            REGISTER,
+            {"name": "py", "tagged_addresses": {"wan": {"address": "a.invalid", "port": 1}}},
+        ),
     ],
     "npm-consul": [
         ("PUT /v1/kv/a%2Fb%20c%2F%C3%A9%3Fx%3D1", "v", {"Content-Type": "text/plain"}),

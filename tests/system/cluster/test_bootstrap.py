@@ -76,7 +76,9 @@ def test_servers_without_bootstrap_expect_count_but_read_replicas_do_not(server)
         members = first.get("/v1/operator/raft/configuration")["Servers"]
         return {member["Address"]: member["Voter"] for member in members}
 
-    expected = {each.server_address: each is not replica for each in (first, replica, second, third)}
+    expected = {
+        each.server_address: each is not replica for each in (first, replica, second, third)
+    }
     until("three voters and the replica", lambda: voters() == expected)
 
 

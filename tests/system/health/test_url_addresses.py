@@ -25,9 +25,15 @@ def test_dns_xds_and_gateways_use_the_host(node):
     registered = {f"i{n}": address for n, address in enumerate([*usable.values(), *unusable])}
     for instance, address in registered.items():
         body = {"Name": "shop", "ID": instance, "Address": address, "Port": 80}
-        node.put(REGISTER, body | {"Tags": ["ok"] * (address in usable.values()), "Meta": {"route-a": "GET /shop"}})
+        node.put(
+            REGISTER,
+            body
+            | {"Tags": ["ok"] * (address in usable.values()), "Meta": {"route-a": "GET /shop"}},
+        )
     assert addresses(node, "shop") == registered
-    assert {record.address for record in node.query("ok.shop.service.consul").answer[0]} == {*usable}
+    assert {record.address for record in node.query("ok.shop.service.consul").answer[0]} == {
+        *usable
+    }
     with XdsConnection(node) as connection:
         assert {host for host, _ in connection.stream().wait("shop").serving} == {*usable}
     for name in FORMATS:
@@ -61,7 +67,12 @@ def test_an_instance_moves_to_the_agent_of_its_host(node, client_agent):
 
 @pytest.mark.parametrize(
     ("kind", "target"),
-    [("HTTP", "http://:{}/"), ("HTTP", "http://[::]:{}/"), ("TCP", "[::]:{}"), ("HTTP", "http://::ffff:127.0.0.1:{}/")],
+    [
+        ("HTTP", "http://:{}/"),
+        ("HTTP", "http://[::]:{}/"),
+        ("TCP", "[::]:{}"),
+        ("HTTP", "http://::ffff:127.0.0.1:{}/"),
+    ],
 )
 def test_check_targets_that_mean_this_machine(node, kind, target):
     with targets() as start:

@@ -20,8 +20,8 @@ static const char two[] =
     "[{\"Node\":{\"Address\":\"10.0.0.1\"},\"Service\":{\"ID\":\"a\",\"Address\":\"\",\"Port\":80,"
     "\"Ports\":[{\"Name\":\"http\",\"Port\":80,\"Default\":true},{\"Name\":\"admin\",\"Port\":81}],"
     "\"Tags\":[\"x\",\"y\"],\"Meta\":{\"k\":\"v\"},\"Weights\":{\"Passing\":2}},\"Checks\":[]},"
-    "{\"Node\":{\"Address\":\"10.0.0.1\"},\"Service\":{\"ID\":\"b\",\"Address\":\"10.0.0.2\","
-    "\"Port\":99999,\"Tags\":null}}]";
+    "{\"Node\":{\"Address\":\"10.0.0.1\"},\"Service\":{\"ID\":\"b\","
+    "\"Address\":\"http://10.0.0.2/\",\"Port\":99999,\"Tags\":null}}]";
 
 static void instances_are_read_with_address_tags_and_meta(void **state)
 {
