@@ -7,6 +7,7 @@
 #include "api/console/service_row.h"
 #include "api/endpoints/common.h"
 #include "base/date.h"
+#include "base/net/host.h"
 #include "base/text/json_emit.h"
 #include "registry/catalog/condition.h"
 #include "registry/catalog/service_names.h"
@@ -98,8 +99,8 @@ bool bulk_selects(const struct bulk *bulk, const struct reg_service *s)
 {
     return (bulk->in.node.len == 0 || slice_ieq(bulk->in.node, s->node)) &&
            (bulk->in.host.len == 0 ||
-            (s->origin == REG_ORIGIN_CLUSTER &&
-             (slice_ieq(bulk->in.host, s->address) || reg_same_ip(bulk->in.host, s->address)))) &&
+            (s->origin == REG_ORIGIN_CLUSTER && (slice_ieq(bulk->in.host, host_of(s->address)) ||
+                                                 reg_same_ip(bulk->in.host, s->address)))) &&
            (reg_list_absent(bulk->in.ids) ||
             bsearch(&s->id, bulk->ids, bulk->n_ids, sizeof *bulk->ids, slice_order) != NULL);
 }

@@ -90,8 +90,9 @@ static void listing_add_registered(struct period_listing *listing, struct reg_re
         period.host = SLICE_LIT("");
         if (reg_is_maintenance(check) && check->service_id.len > 0 &&
             reg_service_find(reader, check->node, check->service_id, &instance)) {
+            const struct reg_scope scope = reg_scope_of(&instance);
             period.check.service_name = instance.name;
-            period.host = reg_scope_of(&instance).is_host ? instance.address : period.host;
+            period.host = scope.is_host ? scope.name : period.host;
         }
         more = listing_add(listing, &period);
     }

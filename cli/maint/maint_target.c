@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/escape.h"
+#include "base/net/host.h"
 #include "base/text/shell.h"
 
 enum { INSTANCES_SHOWN = 20, INSTANCES_READ = 1000 };
@@ -197,7 +198,7 @@ static bool target_select_remote(struct cli_call *call,
     const long long unread = object_int(found->json, "Total") - (long long)json_array_size(rows);
     for (size_t i = 0; i < json_array_size(rows); i++) {
         json_t *row = json_array_get(rows, i);
-        if (v->host == NULL || strcmp(object_str(row, "Address"), v->host) == 0) {
+        if (v->host == NULL || slice_is(host_of(slice_str(object_str(row, "Address"))), v->host)) {
             (void)json_array_append(candidates, row); /* the search then finds nothing */
         }
     }

@@ -9,6 +9,7 @@
 
 #include <sys/param.h>
 
+#include "base/net/host.h"
 #include "registry/catalog/agent_marks.h"
 #include "registry/catalog/commands.h"
 #include "registry/catalog/handover.h"
@@ -49,7 +50,7 @@ struct saved_row {
 struct reg_scope reg_scope_of(const struct reg_service *instance)
 {
     const bool is_host = instance->origin == REG_ORIGIN_CLUSTER && instance->address.len > 0;
-    return (struct reg_scope){is_host, is_host ? instance->address : instance->node};
+    return (struct reg_scope){is_host, is_host ? host_of(instance->address) : instance->node};
 }
 
 static bool saved_is_enabled(const struct reg *r)
