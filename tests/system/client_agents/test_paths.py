@@ -201,7 +201,8 @@ class Run:
         if self.uses_host(name):
             self.on_host(name, f"service/maintenance/{name}?enable={str(enable).lower()}")
         else:
-            self.on_path("x/maintenance", {"Service": "web", "IDs": [name], "Enable": enable})
+            body = {"Service": "web", "IDs": [name], "Period": "agent", "Enable": enable}
+            self.on_path("x/maintenance", body)
 
     def deregister(self, name):
         origin = self.model.instances[name].origin
@@ -276,10 +277,13 @@ class Run:
     def save(self):
         self.snapshot = self.on_path("snapshot", method="GET").body, copy.deepcopy(self.model)
 
-    def restore(self):
+    def restore(self, returning=None):
         archive, saved = self.snapshot
         self.site.send("PUT", "snapshot", archive)
-        self.model.restore(saved, lambda name, each: not differs("not restored", name, each.origin))
+        self.model.restore(
+            saved,
+            lambda name, each: name == returning or not differs("not restored", name, each.origin),
+        )
         self.synchronous = False  # the agent compares its registrations with the catalog
 
     def restart(self, node):
@@ -304,7 +308,8 @@ class Run:
         wait_health(site.leader, "host", "critical" if how == "kill" else None)
         meanwhile = self.choose("nothing", "restore", "maintain", "deregister")
         if meanwhile == "restore":
-            self.restore()
+            # A removed node returns with the snapshot's instances, and the file's keeps that age.
+            self.restore(returning="agent-file" if how == "stop" else None)
         elif meanwhile != "nothing" and how == "kill" and "agent" in self.model.instances:
             getattr(self, meanwhile)("agent")
         self.model.node_addresses["agent"] = site.agent.config["advertise_addr"] = address
