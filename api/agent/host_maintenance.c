@@ -42,7 +42,8 @@ struct host_usage host_maintenance_usage(struct api_req *r, struct slice address
     struct buf *id = api_buf(r);
     reg_read_begin(r->reader);
     reg_owned_at(r->reader, &it, address);
-    while (scan.usage.n_instances <= REG_HOST_INSTANCES_MAX && reg_instances_next(&it, &instance)) {
+    while (scan.usage.n_all <= REG_HOST_INSTANCES_MAX && reg_instances_next(&it, &instance)) {
+        scan.usage.n_all++;
         if (instance.origin == REG_ORIGIN_CLUSTER) {
             scan.usage.n_instances++;
             scan.usage.has_maintenance |= reg_check_find(
@@ -67,7 +68,7 @@ bool host_maintenance_allowed(struct api_req *r, struct slice address, struct ho
                     : !api_allowed(r, ACL_NODE, address, ACL_WRITE)) {
         return false;
     }
-    if (usage.n_instances > REG_HOST_INSTANCES_MAX) {
+    if (usage.n_all > REG_HOST_INSTANCES_MAX) {
         api_reply_error(r, 400,
                         "More than %d instances have the address %.*s: specify each by its ID",
                         REG_HOST_INSTANCES_MAX, SLICE_ARGS(address));

@@ -6,7 +6,8 @@
 #include "api/endpoints/common.h"
 
 struct host_usage {
-    unsigned n_instances; /* cluster-owned ones, counted up to one more than the limit */
+    unsigned n_all;       /* instances of every origin, counted up to one more than the limit */
+    unsigned n_instances; /* the cluster-owned ones */
     bool has_service;     /* it has an instance, or the saved period of one */
     bool has_saved_periods;
     bool has_maintenance; /* of the whole host */

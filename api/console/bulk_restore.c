@@ -145,10 +145,12 @@ static void add_instance_checks(struct restore *p,
 {
     struct reg_iter it;
     struct reg_check check;
+    const bool host_is_saved = reg_saved_checks_exist(p->now, old, true);
     reg_instance_checks(p->history, &it, old->node, old->id);
     while (reg_checks_next(&it, &check)) {
         check.node = node;
-        if (with_maintenance || !reg_is_maintenance(&check)) {
+        if (!reg_is_maintenance(&check) ||
+            (with_maintenance && !(host_is_saved && reg_is_host_maintenance(&check)))) {
             add_restored_check(p, check);
         }
     }
@@ -163,8 +165,8 @@ static void plan_instance(struct restore *p,
 {
     struct bulk *bulk = p->bulk;
     struct reg_iter it;
-    const bool is_saved =
-        reg_saved_checks_exist(p->now, &s); /* its maintenance returns by itself */
+    /* Saved maintenance returns with the registration. */
+    const bool is_saved = reg_saved_checks_exist(p->now, &s, false);
     s.modify_index = 0;
     add_op(p, (struct reg_txn_op){.kind = REG_TXN_SERVICE, .service = s});
     reg_changelog_read_before(log);
@@ -177,6 +179,7 @@ static void plan_instance(struct restore *p,
     }
     reg_host_checks(p->now, &it, &s);
     bulk->n_restored_healthy += !reg_checks_bar(&it, false) && p->group.len == 1 && !is_saved &&
+                                !reg_saved_checks_exist(p->now, &s, true) &&
                                 !find_fact(p, NODE_UNHEALTHY, s.node, SLICE_LIT(""), false);
     finish_group(p, 1);
     if (bulk->dry_run) {

@@ -22,6 +22,7 @@ static void plan_end_of_periods(struct api_req *r, const struct reg_service *s)
                          &(struct reg_period){.verb = REG_PERIOD_END_SAVED,
                                               .is_host = scope.is_host,
                                               .scope = scope.name,
+                                              .service_name = s->name,
                                               .service_id = shared_id_plain(s->id, s->address)});
     }
 }

@@ -2,6 +2,7 @@
 #include "api/console/maintenance_scope.h"
 
 #include "api/agent/host_maintenance.h"
+#include "base/net/ip.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/period.h"
 #include "registry/catalog/saved_checks.h"
@@ -34,6 +35,7 @@ void maintenance_scope_end_saved(struct api_req *r, bool is_host, const struct r
                                                       .is_host = is_host,
                                                       .scope = check->node,
                                                       .service_id = check->service_id,
+                                                      .service_name = check->service_name,
                                                       .check_id = check->check_id,
                                                       .definition = check->definition});
     bulk_of(r)->n_matched++;
@@ -130,6 +132,14 @@ static void node_plan(struct api_req *r)
 static bool host_plan(struct api_req *r)
 {
     struct bulk *bulk = bulk_of(r);
+    struct ip ip;
+    if (!ip_parse(bulk->in.host, &ip)) {
+        api_reply_error(r, 400, "Invalid Host: must be an IP address");
+        return false;
+    }
+    /* ACL rules compare the text, so other spellings must not reach them. */
+    char text[IP_TEXT_SIZE];
+    bulk->in.host = slice_str(handler_printf(r, "%s", ip_format(ip_unmap(ip), text)));
     const struct host_usage usage = host_maintenance_usage(r, bulk->in.host);
     if (!host_maintenance_allowed(r, bulk->in.host, usage)) {
         return false;

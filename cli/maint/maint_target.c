@@ -207,6 +207,15 @@ static bool target_select_remote(struct cli_call *call,
     const json_t *first = json_array_get(candidates, 0);
     if (total == 1 || (v->node != NULL && strcmp(object_str(first, "ID"), v->service) == 0)) {
         *out = target_of(first);
+        out->node = v->node != NULL ? v->node : out->node;
+        out->host = v->host != NULL && out->node[0] == '\0' ? v->host : out->host;
+        if (out->node[0] == '\0' && out->host[0] == '\0') {
+            (void)cli_error(
+                "%s: \"%s\" is not registered, and the token cannot read its node. Add -node or "
+                "-host.",
+                maint_failure(call), v->service);
+            return false;
+        }
         return true;
     }
     if (total > 1) {

@@ -194,7 +194,7 @@ void reg_cache_set_connected(struct reg *r, bool connected)
     }
     cache_begin(r);
     r->cache->connected = connected;
-    r->cache->disconnected_ns = r->cache->next_period_end_ns = 0;
+    r->cache->next_period_end_ns = 0;
     cache_names_switch_indexes(r);
     if (connected) {
         cache_invalidate_indexes(r); /* also those that an earlier process has issued */

@@ -39,7 +39,7 @@ void reg_cache_use_local_indexes(struct reg_check *check);
  * that existed only locally then returns. It commits. */
 void reg_cache_set_connected(struct reg *r, bool connected);
 
-/* Removes the maintenance whose end time has passed since the agent lost its connection. It does
+/* Removes the maintenance whose end time has passed. It does
  * nothing for a connected agent, and it commits. */
 void reg_cache_end_periods(struct reg *r, int64_t wall_ns);
 

@@ -50,9 +50,9 @@ void cache_periods_apply(struct reg *r, const struct reg_update *update)
     }
 }
 
-/* Appends the keys of the maintenance checks whose end is after @from_ns, and not after @to_ns.
- * Returns the next end after that, or INT64_MAX. */
-static int64_t cache_list_ended(struct reg *r, int64_t from_ns, int64_t to_ns, struct buf *keys)
+/* Appends the keys of the maintenance checks whose end is not after @to_ns.
+ * Returns the next end, or INT64_MAX. */
+static int64_t cache_list_ended(struct reg *r, int64_t to_ns, struct buf *keys)
 {
     int64_t next_ns = INT64_MAX;
     struct key storage;
@@ -69,7 +69,7 @@ static int64_t cache_list_ended(struct reg *r, int64_t from_ns, int64_t to_ns, s
         const int64_t until_ns = reg_maintenance_until(&check);
         if (until_ns > to_ns) {
             next_ns = until_ns < next_ns ? until_ns : next_ns;
-        } else if (until_ns > from_ns) {
+        } else if (until_ns != 0) {
             record_key_append(keys,
                               (struct record_key){REG_ITEM_CHECK, check.node, check.check_id});
         }
@@ -79,7 +79,6 @@ static int64_t cache_list_ended(struct reg *r, int64_t from_ns, int64_t to_ns, s
     return next_ns;
 }
 
-/* An end that had already passed while the servers kept the period shows that the clocks differ. */
 void reg_cache_end_periods(struct reg *r, int64_t wall_ns)
 {
     struct buf keys = BUF_INIT;
@@ -88,9 +87,8 @@ void reg_cache_end_periods(struct reg *r, int64_t wall_ns)
     if (cache->connected || wall_ns < cache->next_period_end_ns) {
         return;
     }
-    cache->disconnected_ns = cache->disconnected_ns != 0 ? cache->disconnected_ns : wall_ns;
     store_begin(r);
-    cache->next_period_end_ns = cache_list_ended(r, cache->disconnected_ns, wall_ns, &keys);
+    cache->next_period_end_ns = cache_list_ended(r, wall_ns, &keys);
     if (keys.len > 0) {
         cache_begin(r);
         cache_names_forget_hashes(r); /* the servers may have extended a period */

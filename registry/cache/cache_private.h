@@ -11,10 +11,8 @@ struct cache_state {
     struct buf configured; /* the local node's record, as the configuration last gave it */
     struct reg_cache_position position;
     bool connected;
-    /* Wall times of a disconnected agent, for cache_periods.c. 0 means unknown. */
-    int64_t disconnected_ns;
-    int64_t next_period_end_ns;
-    uint64_t allocated; /* the bytes of the data file that have disk space */
+    int64_t next_period_end_ns; /* by the wall clock of a disconnected agent; 0: unknown */
+    uint64_t allocated;         /* the bytes of the data file that have disk space */
 };
 
 /* ---- cache.c ---- */

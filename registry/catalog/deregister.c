@@ -7,6 +7,7 @@
 #include "registry/catalog/handover.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owner.h"
+#include "registry/catalog/period.h"
 #include "registry/catalog/rejoin.h"
 #include "registry/catalog/saved_checks.h"
 #include "registry/catalog/warmup.h"
@@ -138,21 +139,6 @@ static void deregister_adopt_maintenance(struct reg *r, const struct reg_check *
     }
 }
 
-/* A host is no longer in maintenance as a whole when one of its instances has left it. */
-static void deregister_host_maintenance(struct reg *r, const struct reg_check *check)
-{
-    struct buf record = BUF_INIT;
-    struct reg_service instance;
-    if (reg_is_host_maintenance(check) &&
-        rows_keep_service(r, check->node, check->service_id, &record, &instance) &&
-        reg_scope_of(&instance).is_host) {
-        saved_checks_end(r, reg_scope_of(&instance),
-                         &(struct reg_check){.check_id = SLICE_LIT(REG_HOST_MAINTENANCE),
-                                             .definition = check->definition});
-    }
-    buf_fini(&record);
-}
-
 /* Returns true if the check of @c was deleted. */
 static bool deregister_check(struct reg *r, const struct reg_deregister *c)
 {
@@ -161,8 +147,8 @@ static bool deregister_check(struct reg *r, const struct reg_deregister *c)
     const bool exists = rows_keep_check(r, c->node, c->check_id, &record, &check);
     const bool deletes = exists && (!c->only_drain || reg_is_drain(&check));
     if (deletes) {
-        deregister_host_maintenance(r, &check);
         catalog_drop_check(r, c->node, c->check_id);
+        period_on_check_ended(r, &check);
     } else if (exists) {
         deregister_adopt_maintenance(r, &check);
     }

@@ -213,6 +213,8 @@ static void handover_try(const struct handover *h, struct slice from, struct sli
         handover_matches(h, from, &old)) {
         if (!rows_find_service(h->r, h->command->node.name, h->command->service.id, &existing)) {
             handover_copy_instance(h, &old);
+        } else if (h->r->feature_version >= FEATURE_SAVED_CHECKS) {
+            handover_copy_checks(h, &old);
         }
         agent_marks_add(h->r, &(struct reg_deregister){.node = from, .service_id = id},
                         REG_MARK_DEREGISTERED);

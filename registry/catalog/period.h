@@ -20,6 +20,7 @@ struct reg_period {
     bool is_host;
     struct slice scope; /* the address of a host, or the name of a node */
     struct slice service_id;
+    struct slice service_name;
     struct slice check_id;
     struct slice definition;
     struct slice reason;
@@ -30,5 +31,7 @@ void reg_command_period(struct buf *out, const struct reg_period *period);
 int reg_period_decode(struct slice in, struct reg_period *period);
 /* Applies the command. For registry/ only. */
 void apply_period(struct reg *r, const struct reg_period *period, struct reg_result *out);
+/* Ends the maintenance of a host if the deleted @check was its last copy. For registry/ only. */
+void period_on_check_ended(struct reg *r, const struct reg_check *check);
 
 #endif

@@ -25,10 +25,11 @@
 #define SAVED_RETENTION_NS ((int64_t)30 * 24 * 3600 * 1000000000)
 
 enum {
-    SAVED_ROWS_MAX = 65536,      /* in each set; the oldest row is evicted */
-    SAVED_ROW_SIZE_MAX = 131072, /* bytes; further checks of the target are not saved */
-    SAVED_TEXT_MAX = 4096,       /* bytes; longer notes and outputs are truncated */
-    SAVED_SCAN_MAX = 65536,      /* checks of one node or instance */
+    SAVED_ROWS_MAX = 65536,       /* in each set; the oldest row is evicted */
+    SAVED_ROW_SIZE_MAX = 98304,   /* bytes; further checks of the target are not saved */
+    SAVED_TEXT_MAX = 4096,        /* bytes; longer notes and outputs are truncated */
+    SAVED_SCAN_MAX = 65536,       /* checks of one node or instance */
+    SAVED_NODE_CHECKS_MAX = 4096, /* from the catalog API; each one rewrites its row */
     SAVED_EXPIRED_AT_ONCE = 64
 };
 
@@ -161,14 +162,24 @@ void reg_saved_checks_each(struct reg_reader *rd,
     saved_each(rd->tx, scope, visit, arg);
 }
 
-bool reg_saved_checks_exist(struct reg_reader *rd, const struct reg_service *instance)
+bool reg_saved_checks_exist(struct reg_reader *rd, const struct reg_service *instance, bool of_host)
 {
     struct key key;
     struct expiring_row row;
+    struct reg_check check;
     const struct reg_scope scope = reg_scope_of(instance);
-    const struct slice id = shared_id_plain(instance->id, instance->address);
-    return expiring_find(rd->tx, saved_key(&key, scope, id), &row) ||
-           (scope.is_host && expiring_find(rd->tx, saved_key(&key, scope, SLICE_LIT("")), &row));
+    const struct slice id =
+        of_host ? SLICE_LIT("") : shared_id_plain(instance->id, instance->address);
+    if ((of_host && !scope.is_host) || !expiring_find(rd->tx, saved_key(&key, scope, id), &row)) {
+        return false;
+    }
+    struct rd checks = rd_of(row.value);
+    bool found = of_host;
+    (void)rd_bytes(&checks); /* the node ID */
+    while (!found && saved_next(&checks, &check)) {
+        found = slice_ieq(check.service_name, instance->name);
+    }
+    return found;
 }
 
 static bool saved_collect(void *arg, bool is_host, const struct reg_check *check)
@@ -253,6 +264,7 @@ static void saved_add_checks(struct reg *r, const struct reg_node *node, struct 
 struct saved_scan {
     bool by_owner;
     unsigned visited;
+    unsigned n_catalog_checks;
     struct buf ids;
 };
 
@@ -274,8 +286,9 @@ static bool saved_visit_catalog_check(void *arg, const struct reg_check *check)
     if (check->origin == REG_ORIGIN_CATALOG && !reg_is_maintenance(check) &&
         !reg_check_is_placeholder(check)) {
         buf_put_bytes(&scan->ids, check->check_id);
+        scan->n_catalog_checks++;
     }
-    return ++scan->visited < SAVED_SCAN_MAX;
+    return ++scan->visited < SAVED_SCAN_MAX && scan->n_catalog_checks < SAVED_NODE_CHECKS_MAX;
 }
 
 void saved_checks_add_node(struct reg *r, const struct reg_node *node)
@@ -416,8 +429,10 @@ void saved_checks_restore_instance(struct reg *r, struct slice node, struct slic
     struct saved_row host;
     struct reg_check check;
     if (scope.is_host && saved_row_read(r, scope, SLICE_LIT(""), &host)) {
-        while (saved_next(&host.checks, &check)) {
+        if (saved_next(&host.checks, &check) &&
+            !reg_maintenance_has_expired(&check, age_entry_time(r))) {
             saved_register(r, instance.node, instance.id, check);
+            expiring_put(r, host.set, key_slice(&host.key), buf_slice(&host.storage));
         }
         buf_fini(&host.storage);
     }
@@ -474,8 +489,10 @@ void saved_checks_end(struct reg *r, struct reg_scope scope, const struct reg_ch
         return;
     }
     while (saved_next(&row.checks, &check)) {
-        if (ended->check_id.len > 0 && (!slice_eq(check.check_id, ended->check_id) ||
-                                        !slice_eq(check.definition, ended->definition))) {
+        const bool is_selected =
+            ended->check_id.len == 0 || (slice_eq(check.check_id, ended->check_id) &&
+                                         slice_eq(check.definition, ended->definition));
+        if (!is_selected || !slice_ieq(check.service_name, ended->service_name)) {
             saved_append(&remaining, &check);
         } else if (row.node_id.len > 0 && reg_origin_is_agent(check.origin)) {
             agent_marks_add_check(r, row.node_id, check.check_id); /* its agent has a copy */

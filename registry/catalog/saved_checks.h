@@ -10,7 +10,8 @@
  *
  * A drain is never saved. The agent API's period is not saved if the owner deregisters its target,
  * because programs drain themselves that way. When a client agent's node is removed, the checks
- * that the catalog API has added to it are saved too. A row expires after 30 days. */
+ * that the catalog API has added to it are saved too. A row expires after 30 days, which start
+ * again for a host with each registration there. */
 #ifndef REGISTRY_CATALOG_SAVED_CHECKS_H_
 #define REGISTRY_CATALOG_SAVED_CHECKS_H_
 
@@ -34,8 +35,11 @@ void reg_saved_checks_each(struct reg_reader *rd,
                            struct reg_scope scope,
                            reg_saved_check_fn *visit,
                            void *arg);
-/* Returns true if a registration of @instance would get saved checks. */
-bool reg_saved_checks_exist(struct reg_reader *rd, const struct reg_service *instance);
+/* Returns true if a registration of @instance would get saved checks of its own or, with @of_host,
+ * the maintenance of its host. */
+bool reg_saved_checks_exist(struct reg_reader *rd,
+                            const struct reg_service *instance,
+                            bool of_host);
 
 /* ---- For the state machine only. No argument may point into the store. ---- */
 
@@ -51,8 +55,8 @@ void saved_checks_add_host(struct reg *r, const struct reg_check *check);
 void saved_checks_restore_instance(struct reg *r, struct slice node, struct slice id);
 void saved_checks_restore_node(struct reg *r, struct slice name);
 
-/* Deletes the saved checks of the instance @ended->service_id in @scope that have the check ID and
- * the definition of @ended. An empty check ID selects all. */
+/* Deletes the saved checks in @scope that have the service ID, service name, check ID and
+ * definition of @ended. An empty check ID selects all checks of that instance. */
 void saved_checks_end(struct reg *r, struct reg_scope scope, const struct reg_check *ended);
 /* Deletes the maintenance of a host, and its saved copies. */
 void saved_checks_end_host(struct reg *r, struct slice address);

@@ -203,6 +203,13 @@ static bool inherits(const struct merge *m, struct slice node, uint8_t origin)
     return unused;
 }
 
+/* The previous release finds no IP address in a URL. */
+static bool is_same_ip(const struct reg *r, struct slice a, struct slice b)
+{
+    return reg_same_ip(a, b) && (r->feature_version >= FEATURE_URL_ADDRESSES ||
+                                 (ip_version(a) != 0 && ip_version(b) != 0));
+}
+
 /* Returns true if the previous state has an instance on @server that clients address in the same
  * way as @s: by the same ID, or by the same shared ID and address. */
 static bool has_successor_on(struct reg *r, struct slice server, const struct reg_service *s)
@@ -221,7 +228,7 @@ static bool has_successor_on(struct reg *r, struct slice server, const struct re
         plain.len < s->id.len ? plain
                               : shared_id_format((struct shared_id){s->id, s->address}, &room);
     return other_id.len > 0 && rows_find_service(r, server, other_id, &live) &&
-           reg_same_ip(live.address, s->address);
+           is_same_ip(r, live.address, s->address);
 }
 
 /* Returns true if the cluster-owned instance @s has moved to the client agent of its host
@@ -243,7 +250,7 @@ static bool has_successor_on_agent(const struct merge *m,
     stored_must(buf_ok(&nodes) ? 0 : E_NOMEM, "list of nodes");
     for (struct rd it = rd_of(buf_slice(&nodes)); !found && rd_left(&it) > 0;) {
         moved.node = rd_bytes(&it);
-        if (!rows_find_node(r, moved.node, &node) || !reg_same_ip(node.address, s->address)) {
+        if (!rows_find_node(r, moved.node, &node) || !is_same_ip(r, node.address, s->address)) {
             continue;
         }
         found = previous ? handover_is_client_node(r, moved.node) &&

@@ -62,7 +62,7 @@ void addresses_nodes_using(struct tx *tx, struct slice address, unsigned max, st
     tx_cursor_free(cursor);
 }
 
-void addresses_cluster_owned(struct reg *r, struct slice address, unsigned max, struct buf *out)
+void addresses_instances(struct reg *r, struct slice address, unsigned max, struct buf *out)
 {
     uint8_t ip[IP_MAX];
     struct key prefix;
@@ -79,8 +79,7 @@ void addresses_cluster_owned(struct reg *r, struct slice address, unsigned max, 
     struct live rows = live_begin(r->tx, T_ADDRESSES, key_slice(&prefix));
     for (bool more = live_seek(&rows, rows.within, &key, &at); more && max > 0;
          more = live_next(&rows, &key, &at)) {
-        if (tx_get(r->tx, T_SERVICES, at, &record) && reg_service_decode(record, &service) == 0 &&
-            service.origin == REG_ORIGIN_CLUSTER) {
+        if (tx_get(r->tx, T_SERVICES, at, &record) && reg_service_decode(record, &service) == 0) {
             buf_put_bytes(out, service.node);
             buf_put_bytes(out, service.id);
             max--;

@@ -40,8 +40,8 @@ void addresses_rebuild(struct tx *tx);
 void addresses_ensure(struct tables *t);
 
 struct reg;
-/* Appends the node and the ID of up to @max cluster-owned instances at @address, each with
+/* Appends the node and the ID of up to @max instances at @address, each with
  * buf_put_bytes(). */
-void addresses_cluster_owned(struct reg *r, struct slice address, unsigned max, struct buf *out);
+void addresses_instances(struct reg *r, struct slice address, unsigned max, struct buf *out);
 
 #endif

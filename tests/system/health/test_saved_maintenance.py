@@ -97,6 +97,11 @@ def test_period_ends_with_a_permanent_deregistration_and_returns_with_its_undo(l
         assert periods(leader) == saved
         leader.put("/v1/x/deregister", body | {"Undo": True})
         assert periods(leader) == [("web", "maint", True)]
+    maint(leader, "-enable", f"-host={HOST}")
+    for fields in ({}, {"Undo": True}):
+        leader.put("/v1/x/deregister", body | fields)
+    maint(leader, "-disable", f"-host={HOST}")
+    assert periods(leader) == [("web", "maint", True)]
 
 
 def test_saved_period_belongs_to_one_service_on_one_host(leader):
@@ -105,7 +110,8 @@ def test_saved_period_belongs_to_one_service_on_one_host(leader):
     leader.put(DEREGISTER + "web")
     register(leader, "other", ID="web", Address=HOST)
     assert passing(leader, "other") == ["web"]
-    leader.put(DEREGISTER + "web")
+    maint(leader, "-enable", "-service=web")
+    leader.put("/v1/x/deregister", {"Service": "other"})
     for address in ("127.1.0.9", HOST):
         leader.put(REGISTER, {"Name": "web", "Address": address, "Check": TTL}, source=address)
     assert passing(leader) == ["web"]
@@ -195,18 +201,23 @@ def test_maintenance_of_a_host_covers_later_instances(leader):
 
 def test_only_the_host_itself_can_drain_it_without_node_permission(server):
     leader = server(acl=True)
-    token = leader.create_token('service "web" { policy = "write" }')
+    token = leader.create_token('service "web" { policy = "write" } node_prefix "x" { policy = "write" }')
     body = {"Host": HOST, "Period": "node", "Enable": True}
 
-    def status(source):
-        return leader.request("PUT", "/v1/x/maintenance", body, token=token, source=source).status
+    def status(source, **fields):
+        options = {"token": token, "source": source}
+        return leader.request("PUT", "/v1/x/maintenance", body | fields, **options).status
 
     register(leader, "web", Address=HOST)
     assert (status("127.1.0.9"), status(HOST)) == (403, 200)
     register(leader, "db", Address=HOST)
-    assert status(HOST) == 403
+    assert (status(HOST), status(HOST, Host=f"x://{HOST}")) == (403, 400)
     listed = leader.get("/v1/x/maintenance", token=token)
     assert [row["ID"] for row in listed["Periods"]] == ["web"] and HOST not in json.dumps(listed)
+
+    assert status(HOST, Service="web", Enable=False) == 200
+    register(leader, "later", Address=HOST)
+    assert (passing(leader), passing(leader, "later")) == (["web"], [])
 
 
 def test_durations_end_and_never_shorten_a_period(leader, agent):
