@@ -34,7 +34,10 @@ FAULTS = [
 ]
 FAULT_POSITIONS = 3
 # These commands run for long or use other hosts or files, so their examples are only parsed.
-PARSED = re.compile(r"agent|debug|follow|lock|troubleshoot|\w+ (sync|agent|recover)|s\w+ import")
+PARSED = re.compile(
+    r"agent|debug|follow|lock|run|setup|troubleshoot|tls cert renew"
+    r"|\w+ (sync|agent|recover|convert)|s\w+ import"
+)
 # Values that differ between two runs: request IDs, ages, new encryption keys and the build.
 VARIABLE = re.compile(
     rb"progress=\d+-\d+|[\dms]+ ago *|^[\w+/]{43}=$|(Revision|Build ?Date).*", re.MULTILINE
@@ -147,8 +150,9 @@ class Comparison:
             if old != new:
                 self.differ += 1
                 print(f"DIFFERENT: {script}\n  fault: {fault}")
-                for label, parts, others in (("old", old, new), ("new", new, old)):
-                    print(f"  {label}:", [part[:600] for part in parts if part not in others])
+                old, new = (b"\n".join(parts).splitlines() for parts in (old, new))
+                for label, lines, others in (("old", old, new), ("new", new, old)):
+                    print(f"  {label}:", [line[:600] for line in lines if line not in others])
 
 
 def help_pages(program):
@@ -177,7 +181,7 @@ def compare_example(comparison, name, page):
     example = textwrap.dedent(match[1]) if match else ""
     if PARSED.match(name):
         for call in re.findall(rf"rollcall {name}\b([^;)\n]*)", example.replace("\\\n", "")):
-            options = " ".join(word for word in call.split() if word.startswith("-"))
+            options = " ".join(re.findall(r"(?<= )-\w(?:'[^']*'|\S)*", call.split(" -- ")[0]))
             comparison.compare(f"rollcall {name} {options} -help", record=False)
     elif example:
         example = example.replace("=-10m", "=$INDEX").replace("10.0.0.", "127.0.0.")
