@@ -56,7 +56,7 @@ class Build:
         tree = next(path for path in self.program.parents if (path / "Makefile").exists())
         directories = (self.program.parent, self.program.parent / "obj")
         objects = next(path for path in directories if (path / "libserver.a").exists())
-        inputs = [tree / "tests/system/config/print_config.c", objects / "cli/main/main.o"]
+        inputs = [ROOT / "tests/system/config/print_config.c", objects / "cli/main/main.o"]
         inputs.append(objects / "libserver.a")
         self.printer = link(WORK / f"print-config-{name}", tree, inputs, ["process_run"])
 
