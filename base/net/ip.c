@@ -4,7 +4,9 @@
 
 #include <arpa/inet.h>
 #include <assert.h>
+#include <errno.h>
 #include <stdio.h>
+#include <unistd.h>
 
 static const uint8_t mapped_prefix[IPV6_LEN - IPV4_LEN] = {[10] = 0xff, [11] = 0xff};
 
@@ -189,4 +191,22 @@ uint16_t socket_local_port(int fd)
     struct sockaddr_storage address;
     socklen_t size = sizeof address;
     return getsockname(fd, (struct sockaddr *)&address, &size) == 0 ? sockaddr_port(&address) : 0;
+}
+
+bool ip_is_own(struct ip ip, bool if_unknown)
+{
+    struct sockaddr_storage address;
+    sockaddr_set(&address, ip, 0);
+    const socklen_t size = sockaddr_size(&address);
+    const int fd = socket(address.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        return if_unknown;
+    }
+    /* With ip_nonlocal_bind, any address can be bound, but no route starts at a foreign one. */
+    const bool is_own =
+        bind(fd, (struct sockaddr *)&address, size) != 0
+            ? errno != EADDRNOTAVAIL && if_unknown
+            : connect(fd, (struct sockaddr *)&address, size) == 0 || errno != ENETUNREACH;
+    (void)close(fd); /* nothing was sent */
+    return is_own;
 }

@@ -56,4 +56,7 @@ socklen_t sockaddr_size(const void *sockaddr);
 /* Return the port to which the socket @fd is bound, or 0 after an error. */
 uint16_t socket_local_port(int fd);
 
+/* Returns true if this host has the address @ip, and @if_unknown if the kernel does not tell. */
+bool ip_is_own(struct ip ip, bool if_unknown);
+
 #endif

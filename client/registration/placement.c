@@ -1,7 +1,6 @@
 /* The kernel's routing table gives the addresses. No function here sends a packet. */
 #include "client/registration/placement.h"
 
-#include <errno.h>
 #include <jansson.h>
 #include <string.h>
 #include <unistd.h>
@@ -19,25 +18,6 @@ static struct ip placement_ip(const char *text)
 {
     struct ip ip;
     return text != NULL && ip_parse(slice_str(text), &ip) ? ip : (struct ip){.len = 0};
-}
-
-/* Returns true if @ip is certainly not an address of this host. */
-static bool placement_is_foreign(struct ip ip)
-{
-    struct sockaddr_storage address;
-    sockaddr_set(&address, ip, 0);
-    const socklen_t size = sockaddr_size(&address);
-    const int fd = socket(address.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (fd < 0) {
-        return false;
-    }
-    /* With ip_nonlocal_bind, any address can be bound, but no route starts at a foreign one. */
-    const bool is_foreign =
-        bind(fd, (struct sockaddr *)&address, size) != 0
-            ? errno == EADDRNOTAVAIL
-            : connect(fd, (struct sockaddr *)&address, size) != 0 && errno == ENETUNREACH;
-    (void)close(fd); /* nothing was sent */
-    return is_foreign;
 }
 
 /* Writes the address from which this host would reach @to. It is empty if there is no route, or if
@@ -101,7 +81,7 @@ void placement_on_node(struct placement *p, const struct answer *response)
     struct slice port;
     struct ip leader;
     p->n_queries = node.len > 0 ? N_NODE_QUERIES : p->n_queries + 1;
-    if (node.len > 0 && !placement_is_foreign(node)) {
+    if (node.len > 0 && ip_is_own(node, true)) {
         (void)ip_format(node, p->node_address); /* it returns its argument */
     } else if (node.len > 0 && is_server) {
         placement_route_to(node, p->own_address); /* a local proxy leads to a remote server */
@@ -115,7 +95,7 @@ void placement_on_node(struct placement *p, const struct answer *response)
 bool placement_is_elsewhere(const char *address)
 {
     const struct ip ip = placement_ip(address);
-    return address[0] != '\0' && (ip.len == 0 || placement_is_foreign(ip));
+    return address[0] != '\0' && (ip.len == 0 || !ip_is_own(ip, true));
 }
 
 bool placement_has_lost(const struct placement *p, const char *address)
