@@ -133,11 +133,13 @@ void daemon_stop_replication(struct daemon *d)
 
 int daemon_start_stale_entries(struct daemon *d, struct errmsg *e)
 {
-    const struct stale_entries_options o = {.node = d->config->node_name,
-                                            .store = d->store,
-                                            .proposer = repl_proposer(d->repl),
-                                            .prober = &d->prober.remote,
-                                            .discard_output = d->config->checks.discard_output};
+    const struct stale_entries_options o = {
+        .node = d->config->node_name,
+        .store = d->store,
+        .proposer = repl_proposer(d->repl),
+        .prober = &d->prober.remote,
+        .reconnect_timeout_ms = (uint64_t)(d->config->reconnect_ns / 1000000),
+        .discard_output = d->config->checks.discard_output};
     return d->server.cluster_owned ? stale_entries_start(&d->stale_entries, &o, e) : 0;
 }
 

@@ -71,6 +71,7 @@ void liveness_read(struct liveness *out,
             (ttl && critical && awaits_expiry(&check, has_outputs))) {
             out->exempt = true;
         }
+        out->is_critical = out->is_critical || critical;
         has_ttl = has_ttl || ttl;
         port = port != 0 ? port : own_port;
     }

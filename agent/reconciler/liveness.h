@@ -31,6 +31,7 @@ struct liveness {
     enum liveness_state state;
     /* It is in an operator's maintenance, or has a critical TTL check that has not expired. */
     bool exempt;
+    bool is_critical; /* one of its checks is, so lookups omit it */
     /* Private. */
     char target[URL_HOST_MAX + sizeof "[]:65535"];
     struct reg_remote_probe probe;

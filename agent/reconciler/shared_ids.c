@@ -4,13 +4,14 @@
 #include "agent/reconciler/shared_ids.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/hash.h"
 #include "base/net/host.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/superseded.h"
 
-enum { SILENT_INTERVAL_MS = 2000, INTERVAL_MS = 5000, ESTABLISHED_INTERVAL_MS = 30000 };
+enum { INTERVAL_MAX_MS = 30000, PROBES_MIN = 5 /* during a grace period */ };
 
 static uint64_t shared_group_of(const struct reg_service *s)
 {
@@ -197,21 +198,16 @@ size_t shared_ids_successor(const struct shared_ids *table, size_t position)
     return newest;
 }
 
-bool shared_timers_step(struct shared_timers *timers, enum shared_result result, uint64_t now_ms)
+bool shared_timers_step(struct shared_timers *timers,
+                        bool is_silent,
+                        uint64_t grace_ms,
+                        uint64_t now_ms)
 {
-    if (result == SHARED_RESPONDS) {
-        if (timers->responds_since_ms == 0) {
-            timers->responds_since_ms = now_ms;
-        }
-        timers->established = now_ms - timers->responds_since_ms >= SHARED_ESTABLISHED_MS;
-    }
-    if (result != SHARED_SILENT) {
+    if (!is_silent) {
         timers->silent_since_ms = 0;
     } else if (timers->silent_since_ms == 0) {
         timers->silent_since_ms = now_ms;
     }
-    const uint64_t interval_ms = result == SHARED_SILENT ? SILENT_INTERVAL_MS : INTERVAL_MS;
-    const uint64_t grace_ms = timers->established ? SHARED_ESTABLISHED_GRACE_MS : SHARED_GRACE_MS;
-    timers->probe_due_ms = now_ms + (timers->established ? ESTABLISHED_INTERVAL_MS : interval_ms);
-    return result == SHARED_SILENT && now_ms - timers->silent_since_ms >= grace_ms;
+    timers->probe_due_ms = now_ms + MIN(grace_ms / PROBES_MIN, (uint64_t)INTERVAL_MAX_MS);
+    return is_silent && now_ms - timers->silent_since_ms >= grace_ms;
 }

@@ -8,20 +8,7 @@
 
 #include "registry/query/query.h"
 
-enum {
-    SHARED_IDS_MAX = 262144, /* entries; further ones wait until there is space */
-    SHARED_GRACE_MS = 10000, /* an entry is stale when it has not responded for this long */
-    /* An entry that responds for this long next to a newer one is a separate host. It is probed
-     * less often, and its grace period is long enough for a reboot. */
-    SHARED_ESTABLISHED_MS = 120000,
-    SHARED_ESTABLISHED_GRACE_MS = 600000
-};
-
-enum shared_result {
-    SHARED_UNKNOWN,  /* no evidence, or the entry must be kept for another reason */
-    SHARED_RESPONDS, /* the entry responds */
-    SHARED_SILENT    /* the entry does not respond, and a newer one does */
-};
+enum { SHARED_IDS_MAX = 262144 }; /* entries; further ones wait until there is space */
 
 struct shared_entry {
     uint64_t group;      /* hash of the service name and the plain ID */
@@ -31,10 +18,8 @@ struct shared_entry {
     size_t newest;       /* position of the group's newest entry */
     struct shared_timers {
         uint64_t probe_due_ms;
-        uint64_t responds_since_ms; /* first response next to a newer entry; 0: none yet */
-        uint64_t silent_since_ms;   /* 0: the last result was not SHARED_SILENT */
-        bool established;
-        bool failed; /* it did not respond to its last probe */
+        uint64_t silent_since_ms; /* 0: the last result was no silence */
+        bool failed;              /* it did not respond to its last probe */
     } timers;
 };
 
@@ -62,7 +47,11 @@ bool shared_ids_find(const struct shared_ids *table,
  * must not be the newest of its group. */
 size_t shared_ids_successor(const struct shared_ids *table, size_t position);
 
-/* Records @result, and schedules the next probe. Returns true if the entry is stale. */
-bool shared_timers_step(struct shared_timers *timers, enum shared_result result, uint64_t now_ms);
+/* Records the result of a probe, and schedules the next one. Returns true if the entry has been
+ * silent for @grace_ms. */
+bool shared_timers_step(struct shared_timers *timers,
+                        bool is_silent,
+                        uint64_t grace_ms,
+                        uint64_t now_ms);
 
 #endif

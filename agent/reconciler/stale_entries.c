@@ -1,13 +1,14 @@
 /* Each second the leader passes through the table of shared IDs, and handles the entries that are
  * due in batches:
  *
- *     probe the entries -> probe a successor of each silent entry -> step the timers -> remove
+ *     probe the entries -> step the timers -> probe a successor of each stale entry -> remove
  *
  * A removal names the index at which its batch began, so any later registration, heartbeat or
  * maintenance of the entry cancels it. */
 #include "agent/reconciler/stale_entries.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "agent/reconciler/liveness.h"
 #include "agent/reconciler/propose.h"
@@ -19,8 +20,9 @@
 
 enum {
     PASS_INTERVAL_MS = 1000,
-    BATCH_MAX = 64, /* the prober's limit for concurrent address probes */
-    LOAD_PAUSE = 50 /* loading the table takes at most one part in so many of the time */
+    LISTED_GRACE_MS = 600000, /* long enough for a reboot or a slow start */
+    BATCH_MAX = 64,           /* the prober's limit for concurrent address probes */
+    LOAD_PAUSE = 50           /* loading the table takes at most one part in so many of the time */
 };
 
 struct batch {
@@ -35,22 +37,23 @@ struct stale_entries {
     struct shared_ids table;
     uint64_t loaded_index; /* index of the instances when the table was loaded; 0: load again */
     uint64_t load_after_ms;
-    uint64_t term; /* the term and the stall time in which the timers are valid */
+    uint64_t term; /* in which the timers are valid */
     uint64_t stalled_ms;
     struct batch candidates;
     struct batch successors;
     struct worker worker;
 };
 
-/* Returns true if this server may decide. Restarts the grace periods after a stall or an election,
- * because nothing was observed in the meantime. */
+/* Returns true if this server may decide. A stall discards the results of the current batch. An
+ * election also restarts the grace periods, because nothing was observed in the meantime. */
 static bool may_decide(struct stale_entries *s)
 {
     const struct reg_proposer_status status = reg_proposer_status(s->options.proposer);
-    const bool continuous = status.term == s->term && status.stalls.total_ms == s->stalled_ms;
+    const bool is_new_term = status.term != s->term;
+    const bool continuous = !is_new_term && status.stalls.total_ms == s->stalled_ms;
     s->term = status.term;
     s->stalled_ms = status.stalls.total_ms;
-    for (size_t i = 0; !continuous && i < s->table.count; i++) {
+    for (size_t i = 0; is_new_term && i < s->table.count; i++) {
         s->table.entries[i].timers.silent_since_ms = 0;
     }
     return continuous && status.leads && !worker_is_stopping(&s->worker);
@@ -163,9 +166,15 @@ static void remove_stale_entry(struct stale_entries *s,
     buf_fini(&command);
 }
 
-static bool is_silent(const struct liveness *result)
+/* Returns true if the entry at @position is stale after @result. An entry that lookups omit does no
+ * harm, so it stays as long as the node of a failed client agent. */
+static bool step_timers(struct stale_entries *s, size_t position, const struct liveness *result)
 {
-    return result->state == LIVENESS_SILENT && !result->exempt;
+    const uint64_t timeout_ms = s->options.reconnect_timeout_ms;
+    return shared_timers_step(
+        &s->table.entries[position].timers, result->state == LIVENESS_SILENT && !result->exempt,
+        result->is_critical ? timeout_ms : MIN(timeout_ms, (uint64_t)LISTED_GRACE_MS),
+        clock_mono_ms());
 }
 
 static void run_batch(struct stale_entries *s)
@@ -174,13 +183,15 @@ static void run_batch(struct stale_entries *s)
     struct batch *successors = &s->successors;
     const uint64_t decided_index = reg_published_index(s->options.store);
     size_t slots[BATCH_MAX] = {0};
+    bool is_stale[BATCH_MAX] = {false};
     struct leader_proposer leader;
     leader_proposer_init(&leader, s->options.proposer, s->term);
     probe_batch(s, candidates, true);
     note_failures(s, candidates);
     successors->count = 0;
     for (size_t i = 0; i < candidates->count; i++) {
-        if (is_silent(&candidates->results[i])) {
+        is_stale[i] = step_timers(s, candidates->positions[i], &candidates->results[i]);
+        if (is_stale[i]) {
             slots[i] =
                 batch_add(successors, shared_ids_successor(&s->table, candidates->positions[i]));
         }
@@ -188,17 +199,9 @@ static void run_batch(struct stale_entries *s)
     probe_batch(s, successors, false);
     note_failures(s, successors);
     for (size_t i = 0; i < candidates->count && may_decide(s); i++) {
-        const size_t position = candidates->positions[i];
-        enum shared_result result = SHARED_UNKNOWN;
-        if (candidates->results[i].state == LIVENESS_RESPONDS) {
-            result = SHARED_RESPONDS;
-        } else if (is_silent(&candidates->results[i]) &&
-                   successors->results[slots[i]].state == LIVENESS_RESPONDS) {
-            result = SHARED_SILENT;
-        }
-        if (shared_timers_step(&s->table.entries[position].timers, result, clock_mono_ms())) {
-            remove_stale_entry(s, &leader, position, successors->positions[slots[i]],
-                               decided_index);
+        if (is_stale[i] && successors->results[slots[i]].state == LIVENESS_RESPONDS) {
+            remove_stale_entry(s, &leader, candidates->positions[i],
+                               successors->positions[slots[i]], decided_index);
         }
     }
 }

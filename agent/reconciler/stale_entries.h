@@ -2,8 +2,8 @@
  *
  * A thread on the leader probes each entry that has a newer one with the same service name and ID
  * (shared_ids.h). It removes the entry when that has not responded for a grace period (liveness.h),
- * while a newer entry has responded every time. The second condition shows that the servers can
- * reach the service at all. The newest entry of an ID is never removed. */
+ * if a newer entry responds. The second condition shows that the servers can reach the service at
+ * all. The newest entry of an ID is never removed. */
 #ifndef AGENT_STALE_ENTRIES_H_
 #define AGENT_STALE_ENTRIES_H_
 
@@ -16,6 +16,7 @@ struct stale_entries_options {
     struct reg *store;
     struct reg_proposer *proposer;
     struct reg_remote_prober *prober;
+    uint64_t reconnect_timeout_ms;
     bool discard_output; /* discard_check_output */
 };
 

@@ -12,6 +12,7 @@ import pytest
 from tests.support.harness import until
 
 pytestmark = pytest.mark.ci
+CONFIG = {"reconnect_timeout": "10s"}
 OPEN, CLOSED, UDP = 8000, 8001, 8002  # as seen at the old address
 
 
@@ -39,7 +40,7 @@ def addresses(server, name):
 
 
 def test_only_stale_entries_are_removed(network, listen):
-    node = network.server()
+    node = network.server(config=CONFIG)
     old, new, down = (network.add_host() for _ in range(3))
     for address, port in ((old, OPEN), (new, OPEN), (new, CLOSED)):
         listen(address, port)
@@ -101,7 +102,7 @@ def test_only_stale_entries_are_removed(network, listen):
 
 @pytest.mark.long
 def test_a_new_leader_removes_only_what_other_servers_confirm(network, listen):
-    servers = network.cluster(3)
+    servers = network.cluster(3, config=CONFIG)
     old, new, registrar = (network.add_host() for _ in range(3))
     listen(new, CLOSED)
     listen(old, OPEN)

@@ -133,30 +133,16 @@ static void the_last_entry_is_never_removed(void **state)
     }
 }
 
-static void any_other_result_restarts_the_grace_period(void **state)
+static void a_response_restarts_the_grace_period(void **state)
 {
     (void)state;
-    const enum shared_result others[] = {SHARED_RESPONDS, SHARED_UNKNOWN};
-    for (size_t i = 0; i < 2; i++) {
-        struct shared_timers timers = {0};
-        assert_false(shared_timers_step(&timers, SHARED_SILENT, 1));
-        assert_false(shared_timers_step(&timers, others[i], 2));
-        assert_false(shared_timers_step(&timers, SHARED_SILENT, 3));
-        assert_false(shared_timers_step(&timers, SHARED_SILENT, 2 + SHARED_GRACE_MS));
-        assert_true(shared_timers_step(&timers, SHARED_SILENT, 3 + SHARED_GRACE_MS));
-    }
-}
-
-static void an_established_host_has_time_to_reboot(void **state)
-{
-    (void)state;
+    enum { GRACE_MS = 600000 };
     struct shared_timers timers = {0};
-    const uint64_t down_ms = 2 + SHARED_ESTABLISHED_MS;
-    assert_false(shared_timers_step(&timers, SHARED_RESPONDS, 1));
-    assert_false(shared_timers_step(&timers, SHARED_RESPONDS, 1 + SHARED_ESTABLISHED_MS));
-    assert_false(shared_timers_step(&timers, SHARED_SILENT, down_ms));
-    assert_false(shared_timers_step(&timers, SHARED_SILENT, down_ms + SHARED_GRACE_MS));
-    assert_true(shared_timers_step(&timers, SHARED_SILENT, down_ms + SHARED_ESTABLISHED_GRACE_MS));
+    assert_false(shared_timers_step(&timers, true, GRACE_MS, 1));
+    assert_false(shared_timers_step(&timers, false, GRACE_MS, 2));
+    assert_false(shared_timers_step(&timers, true, GRACE_MS, 3));
+    assert_false(shared_timers_step(&timers, true, GRACE_MS, 2 + GRACE_MS));
+    assert_true(shared_timers_step(&timers, true, GRACE_MS, 3 + GRACE_MS));
 }
 
 int main(void)
@@ -167,8 +153,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_failed_successor_is_skipped, setup, teardown),
         cmocka_unit_test_setup_teardown(a_later_change_cancels_the_removal, setup, teardown),
         cmocka_unit_test_setup_teardown(the_last_entry_is_never_removed, setup, teardown),
-        cmocka_unit_test(any_other_result_restarts_the_grace_period),
-        cmocka_unit_test(an_established_host_has_time_to_reboot),
+        cmocka_unit_test(a_response_restarts_the_grace_period),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
