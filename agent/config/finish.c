@@ -52,6 +52,8 @@ static int finish_role(struct config *c, struct errmsg *e)
     (void)e;
     c->server = finish_switch(c->server_given, c->server);
     c->leave_on_terminate = finish_switch(c->leave_on_terminate_given, !c->server);
+    c->api.use_client_address = finish_switch(c->use_client_address_given, true);
+    c->api.replaces_all_nodes = finish_switch(c->use_client_address_given, false);
     c->skip_leave_on_interrupt = finish_switch(c->skip_leave_on_interrupt_given, c->server);
     return 0;
 }

@@ -147,6 +147,7 @@ struct config {
 
     /* Leaving and failure detection. */
     enum config_switch leave_on_terminate_given, skip_leave_on_interrupt_given;
+    enum config_switch use_client_address_given;
     enum config_switch connection_watch_given;
     bool leave_on_terminate, skip_leave_on_interrupt; /* derived: the defaults depend on the role */
     bool leave_after_terminate;

@@ -212,7 +212,7 @@ const struct setting setting_table[] = {
     {"registration_scope", STRING(registration_scope, "cluster"),
      .choices = {"cluster", "host", "node"}, .change = SAME_ON_ALL_SERVERS},
     {"unique_service_ids", BOOL(api.unique_service_ids, false), .change = SAME_ON_ALL_SERVERS},
-    {"use_client_address", BOOL(api.use_client_address, false), .change = SAME_ON_ALL_SERVERS},
+    {"use_client_address", SWITCH(use_client_address_given), .change = SAME_ON_ALL_SERVERS},
     {"route_fallback.datacenters", STRINGS(fallback_datacenters)},
     {"route_fallback.services", STRINGS(fallback_services)},
     {"route_imports", BOOL(api.route_imports, false), .change = SAME_ON_ALL_SERVERS},

@@ -107,10 +107,11 @@ static bool check_parse(struct api_req *r, struct target_call *call)
     authorize_bind_aliases(r, check, 1);
     if (check->service_id.len > 0) {
         target_set_id(call, check->service_id);
+    } else if (client_address_refuse_node(r, "A check without a ServiceID", "Set ServiceID")) {
+        return false;
     } else {
         call->operation = &node_check_registration;
         handler_advise(r, &(struct reg_register){.checks = check, .n_checks = 1});
-        identity_advise_server_node(r);
     }
     return true;
 }

@@ -59,8 +59,7 @@ static bool registration_parse(struct api_req *r, struct target_call *call)
     struct reg_service *service = &registration->command.service;
     struct define_service *body = api_alloc(r, sizeof *body);
     struct advice advice = {.reap_min_ns = r->server->reap_min_ns};
-    if (handler_refuse_duplicate_name(r) || !handler_decode(r, &define_service_request, body) ||
-        !client_address_fill(r, body, &advice)) {
+    if (handler_refuse_duplicate_name(r) || !handler_decode(r, &define_service_request, body)) {
         return false;
     }
     body->name = body->name.len > 0 ? body->name : body->returned_name;
@@ -75,6 +74,9 @@ static bool registration_parse(struct api_req *r, struct target_call *call)
         return false;
     }
     advise_weights(&advice, body->weights);
+    if (!client_address_fill(r, service, &advice)) {
+        return false;
+    }
     if (ownership_is_cluster_address(r, host_of(service->address))) {
         service->origin = REG_ORIGIN_CLUSTER;
     } else {
@@ -137,11 +139,6 @@ static void registration_place(struct api_req *r,
     if (command->service.origin == REG_ORIGIN_CLUSTER) {
         registration_avoid_failed_node(r, command);
         shared_ids_assign(r, command, advice);
-    } else if (command->service.address.len == 0 && !r->server->settings.use_client_address) {
-        const struct slice client = api_client(r);
-        if (ownership_is_cluster_address(r, client)) {
-            advise_no_address(advice, handler_node(r), client);
-        }
     }
     identity_advise_endpoint(r, &command->service, command->checks, command->n_checks, advice);
     reg_read_end(r->reader);

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "api/endpoints/client_address.h"
 #include "api/endpoints/ownership.h"
 #include "base/net/host.h"
 
@@ -33,22 +34,26 @@ struct check_owner {
     bool is_unique; /* it replaces the other instances with its ID, which frees their check IDs */
 };
 
-/* Returns true if the check @id on the owner's node belongs to an instance of another host. */
-static bool shared_ids_is_foreign_check(struct reg_reader *reader,
+/* Returns true if the check @id on the owner's node belongs to another host, which can be the
+ * server's own. */
+static bool shared_ids_is_foreign_check(struct api_req *r,
                                         const struct check_owner *owner,
                                         struct slice id)
 {
     struct reg_check check;
     struct reg_service other;
-    if (!reg_check_find(reader, owner->node, id, &check) || check.service_id.len == 0 ||
-        slice_eq(check.service_id, owner->service_id) ||
-        !reg_service_find(reader, owner->node, check.service_id, &other)) {
+    if (!reg_check_find(r->reader, owner->node, id, &check) ||
+        slice_eq(check.service_id, owner->service_id)) {
         return false;
+    }
+    if (check.service_id.len == 0 ||
+        !reg_service_find(r->reader, owner->node, check.service_id, &other) ||
+        other.origin != REG_ORIGIN_CLUSTER) {
+        return client_address_is_remote(r);
     }
     const bool is_replaced =
         owner->is_unique && slice_eq(shared_id_plain(other.id, other.address), owner->service_id);
-    return other.origin == REG_ORIGIN_CLUSTER && !reg_same_ip(other.address, owner->client) &&
-           !is_replaced;
+    return !reg_same_ip(other.address, owner->client) && !is_replaced;
 }
 
 static struct slice shared_ids_select_check_id(struct api_req *r,
@@ -64,7 +69,7 @@ static struct slice shared_ids_select_check_id(struct api_req *r,
         return api_copy(r, stored.check_id);
     }
     if (shared_ids_has_suffix(owner->service_id, owner->client) ||
-        shared_ids_is_foreign_check(r->reader, owner, id)) {
+        shared_ids_is_foreign_check(r, owner, id)) {
         return shared_ids_add_suffix(r, id, owner->client);
     }
     return id;
@@ -127,6 +132,16 @@ static bool shared_ids_find_elsewhere(struct reg_reader *reader,
     return found;
 }
 
+/* Finds an instance of the server's own host that the remote registration @command would replace.
+ */
+static bool shared_ids_find_on_server(struct api_req *r,
+                                      const struct reg_register *command,
+                                      struct reg_service *out)
+{
+    return reg_service_find(r->reader, command->node.name, command->service.id, out) &&
+           out->origin != REG_ORIGIN_CLUSTER && client_address_is_remote(r);
+}
+
 /* Keeps the stored ID of a registered instance, and selects a free ID for a new one. */
 static void shared_ids_assign_service(struct api_req *r,
                                       struct reg_register *command,
@@ -138,7 +153,8 @@ static void shared_ids_assign_service(struct api_req *r,
     struct reg_service other;
     const bool is_registered = reg_owned_find_at(r->reader, client, id, r->acl, &own);
     const bool is_shared = (command->flags & REG_REG_UNIQUE_ID) == 0 &&
-                           shared_ids_find_elsewhere(r->reader, client, id, &other);
+                           (shared_ids_find_elsewhere(r->reader, client, id, &other) ||
+                            shared_ids_find_on_server(r, command, &other));
     if (is_registered && is_shared && slice_eq(own.id, id)) {
         /* Both are stored under the plain ID, on different servers, so this one must not move. */
         command->node.name = api_copy(r, own.node);
@@ -153,8 +169,9 @@ static void shared_ids_assign_service(struct api_req *r,
         command->service.id = shared_ids_add_suffix(r, id, client);
     }
     if (is_shared && !slice_eq(command->service.id, id)) {
-        const struct slice host =
-            shared_ids_is_readable(r, &other) ? other.address : SLICE_LIT("another host");
+        const struct slice host = shared_ids_is_readable(r, &other) && other.address.len > 0
+                                      ? other.address
+                                      : SLICE_LIT("another host");
         advise_shared_id(advice, id, host, command->service.id);
     }
 }

@@ -54,49 +54,91 @@ static const char *opaque_proxy_header(const struct api_req *r)
     return api_caller(r, CALLER_CLAIMED).source == CALLER_FORWARDED ? NULL : api_proxy_header(r);
 }
 
-bool client_address_fill(struct api_req *r, struct define_service *d, struct advice *a)
+/* Servers on loopback addresses treat most other loopback addresses as other hosts. */
+static bool is_other_host(const struct api_req *r, struct slice address)
 {
-    if (!client_address_is_enabled(r) || d->address.len > 0 || d->socket_path.len > 0) {
+    struct ip ip;
+    return ownership_is_remote_client(r, address) && ip_parse(address, &ip) &&
+           (ip_is_loopback(ip) ? ip.len == IPV4_LEN
+                               : ip_is_unspecified(ip) || !ip_is_own(ip, false));
+}
+
+bool client_address_is_remote(struct api_req *r)
+{
+    unsigned char peer[ACCESS_ADDRESS];
+    char text[ACCESS_TEXT] = "";
+    if (api_peer(r, peer)) {
+        access_text(peer, text);
+    }
+    return client_address_is_enabled(r) &&
+           (opaque_proxy_header(r) != NULL || is_other_host(r, api_client(r)) ||
+            is_other_host(r, slice_str(text)));
+}
+
+bool client_address_refuse_node(struct api_req *r, const char *subject, const char *remedy)
+{
+    if (!client_address_is_remote(r)) {
+        return false;
+    }
+    api_reply_error(r, 400,
+                    "%s would apply to the server \"%.*s\", but the request comes from another "
+                    "host. %s, or send the request to an agent on the intended host",
+                    subject, SLICE_ARGS(handler_node(r)), remedy);
+    return true;
+}
+
+bool client_address_fill(struct api_req *r, struct reg_service *s, struct advice *a)
+{
+    if (s->address.len > 0 || !client_address_is_remote(r)) {
         return true;
+    }
+    if (s->socket_path.len > 0) {
+        return !client_address_refuse_node(r, "A SocketPath", "Set Address and Port instead");
     }
     const char *header = opaque_proxy_header(r);
     if (header != NULL) {
         api_reply_error(r, 400,
-                        "The service has no Address, and use_client_address cannot supply it: the "
+                        "The service has no Address, and the client's address is unknown: the "
                         "header %s shows a proxy, but X-Forwarded-For does not start with an IP "
                         "address. Set Address, or configure the proxy to send X-Forwarded-For",
                         header);
         return false;
     }
     const struct slice client = api_client(r);
-    if (!ownership_is_remote_client(r, client)) {
-        advise_local_client(a, handler_node(r));
-        return true;
-    }
     const enum address_class kind = classify_address(client);
-    if (kind == ADDRESS_IS_UNSPECIFIED || kind == ADDRESS_IS_LINK_LOCAL) {
+    if (kind == ADDRESS_IS_LOOPBACK ? !is_other_host(r, client) : kind != ADDRESS_IS_ROUTABLE) {
         api_reply_error(r, 400,
-                        "The service has no Address, and use_client_address cannot supply it: "
-                        "other hosts cannot connect to the client's address %.*s. Set Address",
-                        (int)client.len, client.p);
+                        "The service has no Address, and other hosts cannot connect to the "
+                        "client's address %.*s. Set Address",
+                        SLICE_ARGS(client));
         return false;
     }
-    d->address = client;
+    s->address = client;
     advise_client_address(a, client, api_header(r, "X-Forwarded-For").len > 0);
     return true;
 }
 
 /* ---- lookups ---- */
 
+/* An IP address in a definition is also stored as a tagged address. The client's address is not. */
+static bool has_client_address(const struct reg_service *s)
+{
+    struct slice value;
+    const int family = define_address_family(s->address);
+    return family != 0 && !reg_map_get(s->tagged, family == 4 ? "lan_ipv4" : "lan_ipv6", &value);
+}
+
 bool client_address_replaces_node(const struct api_req *r, const struct reg_service *s)
 {
-    /* A client agent serves lookups from its cache, so its own setting applies there. */
-    const bool is_enabled = r->server->client != NULL ? r->server->settings.use_client_address
-                                                      : client_address_is_enabled(r);
+    const struct api_settings *settings = &r->server->settings;
+    if (s->origin == REG_ORIGIN_CLUSTER) {
+        return settings->replaces_all_nodes ||
+               (settings->use_client_address && has_client_address(s));
+    }
     struct slice source; /* the node of a Kubernetes sync has the address 127.0.0.1 */
-    return is_enabled && (s->origin == REG_ORIGIN_CLUSTER ||
-                          (s->address.len > 0 && reg_map_get(s->meta, "external-source", &source) &&
-                           slice_is(source, "kubernetes")));
+    return settings->replaces_all_nodes &&
+           (r->server->client != NULL || r->server->cluster_owned) && s->address.len > 0 &&
+           reg_map_get(s->meta, "external-source", &source) && slice_is(source, "kubernetes");
 }
 
 /* Adds @address under the first of @names, and an IP address also under that of its family. */
@@ -268,8 +310,7 @@ static void rewrite_local_target(struct api_req *r,
 
 static bool is_at_remote_client(struct api_req *r, const struct reg_service *s)
 {
-    return client_address_is_enabled(r) && ownership_is_at_client(r, s) &&
-           ownership_is_remote_client(r, host_of(s->address));
+    return ownership_is_at_client(r, s) && client_address_is_remote(r);
 }
 
 void client_address_rewrite_checks(struct api_req *r,

@@ -1,17 +1,27 @@
-/* The setting use_client_address: a remote registration without an address gets the client's
- * address, and its local checks probe that address. docs/concepts/ownership.md has the rules.
+/* Requests that a server receives from another host, and that would mean the server's own node.
  *
- * The definition is rewritten before it is proposed. The stored instance is therefore an ordinary
- * cluster-owned one, and no other server needs the setting to check it. Lookups show each
- * cluster-owned instance's address as that of its node. Serving threads only. */
+ * A registration without an address gets the client's address, and its local checks probe that
+ * address. Other such requests are refused. use_client_address = false disables both, and
+ * docs/concepts/ownership.md has the rules.
+ *
+ * The definition is rewritten before it is proposed, so the stored instance is an ordinary
+ * cluster-owned one. Lookups show its address as that of its node. Serving threads only. */
 #ifndef API_ENDPOINTS_CLIENT_ADDRESS_H_
 #define API_ENDPOINTS_CLIENT_ADDRESS_H_
 
 #include "api/endpoints/common.h"
 
-/* Sets the missing address of @d, and reports that in @a. Returns false after responding with 400
- * if a proxy hides the client's address, or if other hosts cannot use that address. */
-bool client_address_fill(struct api_req *r, struct define_service *d, struct advice *a);
+/* Returns true if @r has reached a server from another host, or through a proxy that hides its
+ * client. It is false on a client agent, and if the settings make every request local. */
+bool client_address_is_remote(struct api_req *r);
+
+/* Responds with 400 and returns true if @r is remote. The message says that @subject would apply to
+ * the server, and suggests @remedy. Both start with a capital letter. */
+bool client_address_refuse_node(struct api_req *r, const char *subject, const char *remedy);
+
+/* Sets the missing address of the parsed service @s, and reports that in @a. Returns false after
+ * responding with 400 if the client's address is hidden or unusable. */
+bool client_address_fill(struct api_req *r, struct reg_service *s, struct advice *a);
 
 /* Rewrites the local targets among the @count checks that are registered with @s, if @s is at the
  * client's address. Reports the changes in @a. The new targets are in the request's memory. */

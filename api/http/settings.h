@@ -10,7 +10,8 @@
 struct api_settings {
     bool route_imports;      /* the tags for Fabio and Traefik define routes */
     bool unique_service_ids; /* a registration replaces its ID at other addresses */
-    bool use_client_address; /* api/endpoints/client_address.h */
+    bool use_client_address; /* derived: it is not false; see api/endpoints/client_address.h */
+    bool replaces_all_nodes; /* derived: use_client_address is set to true explicitly */
     bool translate_wan_addrs;
     uint64_t kv_value_max;   /* bytes of a KV value */
     uint64_t txn_body_max;   /* bytes of a transaction */

@@ -304,31 +304,12 @@ void advise_shared_endpoint(struct advice *a,
         show(c->check_id).text, show(other->name).text, show(other->id).text);
 }
 
-void advise_no_address(struct advice *a, struct slice node, struct slice client)
-{
-    say(a,
-        "the service has no Address, so clients connect to the server \"%s\": if the service runs "
-        "on the host that sent this request, set \"Address\": \"%s\", or enable "
-        "use_client_address on the servers",
-        show(node).text, show(client).text);
-}
-
 void advise_client_address(struct advice *a, struct slice client, bool is_forwarded)
 {
     say(a,
-        "the service has no Address, so use_client_address set it to \"%s\", %s: if that is a "
-        "proxy "
-        "or a NAT gateway, set Address",
+        "the service has no Address, so it is listed at \"%s\", %s: if other hosts cannot reach "
+        "it there, as behind a proxy, NAT or a container bridge, set Address",
         show(client).text, is_forwarded ? "from X-Forwarded-For" : "the source of the connection");
-}
-
-void advise_local_client(struct advice *a, struct slice node)
-{
-    say(a,
-        "the service has no Address, so clients connect to the server \"%s\": use_client_address "
-        "does not apply to a local request, so set Address if it came through a sidecar or a "
-        "forwarded port",
-        show(node).text);
 }
 
 void advise_rewritten_target(struct advice *a,
@@ -336,7 +317,7 @@ void advise_rewritten_target(struct advice *a,
                              struct slice host,
                              struct slice address)
 {
-    say(a, "check \"%s\" probes \"%s\" instead of \"%s\" because of use_client_address",
+    say(a, "check \"%s\" probes \"%s\" instead of \"%s\", because a server runs it",
         show(c->check_id).text, show(address).text, show(host).text);
 }
 

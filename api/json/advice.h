@@ -43,12 +43,8 @@ void advise_doubtful_id(struct advice *a, struct slice id, struct slice other);
 void advise_shared_endpoint(struct advice *a,
                             const struct reg_check *c,
                             const struct reg_service *other);
-/* A service without an address, asked for from @client, gets that of the server @node. */
-void advise_no_address(struct advice *a, struct slice node, struct slice client);
-/* The next three report what use_client_address did. A service got the address @client. */
+/* A service without an address got the address @client. */
 void advise_client_address(struct advice *a, struct slice client, bool is_forwarded);
-/* A service got no address, because the request came from the machine of the server @node. */
-void advise_local_client(struct advice *a, struct slice node);
 /* The check @c probes @address instead of @host. */
 void advise_rewritten_target(struct advice *a,
                              const struct reg_check *c,

@@ -110,7 +110,7 @@ spec:
         prometheus.io/path: /v1/agent/metrics
         prometheus.io/port: "8500"
         prometheus.io/scrape: "true"
-        # The server's settings. See "Connect workloads" in docs/guides/kubernetes.md for "use_client_address": true.
+        # The server's settings. See "Settings for clients" in docs/guides/kubernetes.md.
         rollcall/settings: |
           {
             "acl": {

@@ -39,7 +39,6 @@ xds:
 # They override the chart's settings, as configSecret does. Flags of the pods fix server, bootstrap_expect,
 # node_name, advertise_addr, client_addr and data_dir, so other values for these are rejected here.
 # See "Settings for clients" in docs/guides/kubernetes.md for these:
-#   use_client_address: true   # pods register without an address
 #   unique_service_ids: true   # pods return with the same service ID and a new address
 #   registration_scope: host   # clients such as Nomad deregister services that they do not know
 config: {}

@@ -1,7 +1,9 @@
-"""With use_client_address, the registrations of pods work without an Address.
+"""The registrations of pods work without an Address, and leave the server's own node alone.
 
 The rules for single targets and headers are in test_api_client_address.c.
 """
+
+import subprocess
 
 import pytest
 
@@ -44,7 +46,7 @@ def wait_passing(node, name, *expected):
 
 
 def test_pods_register_through_a_follower_with_acls(cluster, target):
-    servers = cluster(config=ENABLED, acl=True)
+    servers = cluster(acl=True)
     leader, (follower, other) = servers.leader(), servers.followers()
     token = leader.create_token('service_prefix "" { policy = "write" }')
     pod = {"source": POD, "token": token}
@@ -68,9 +70,10 @@ def test_pods_register_through_a_follower_with_acls(cluster, target):
     assert instances(leader, "auth") == []
 
 
-def test_lookups_show_the_instance_address_for_its_node(server, client_agent):
-    node = server(config=ENABLED)
-    agent = client_agent([node], config=ENABLED)
+@pytest.mark.parametrize("config", [{}, ENABLED], ids=["default", "explicit"])
+def test_lookups_show_the_instance_address_for_its_node(server, client_agent, config):
+    node = server(config=config)
+    agent = client_agent([node], config=config)
     wan = {"wan": {"Address": "192.0.2.9", "Port": 80}}
     node.put(REGISTER, {"Name": "web", "ID": "a"}, source=POD)
     node.put(REGISTER, {"Name": "web", "ID": "b"})
@@ -87,6 +90,8 @@ def test_lookups_show_the_instance_address_for_its_node(server, client_agent):
         ),
         "d": ("web.test", {"lan": "web.test", "wan": "web.test"}),
     }
+    if not config:
+        expected["c"] = expected["d"] = expected["b"]
     assert own["Address"] == node.host
 
     def addresses(source, path):
@@ -123,12 +128,8 @@ def test_each_outcome_is_reported(server):
         assert response.status == 200
         return response.headers["X-Definition-Warnings"]
 
-    assert "enable use_client_address" in warning(source=POD)
-    assert instances(node, "job") == [("job", "")]
-    node.config.update(ENABLED)
-    node.restart()
-    assert f'"{POD}", the source of the connection: if that is a proxy' in warning(source=POD)
-    assert node.wait_logged("use_client_address set it to", POD)
+    assert f'"{POD}", the source of the connection' in warning(source=POD)
+    assert node.wait_logged("so it is listed at", POD)
     assert instances(node, "job") == [("job", POD)]
 
     hidden = node.request("PUT", REGISTER, HEARTBEAT, source=PROXY, headers={"Via": "1.1 proxy"})
@@ -137,7 +138,48 @@ def test_each_outcome_is_reported(server):
     assert instances(node, "job") == [("job", POD), (f"job@{OTHER_POD}", OTHER_POD)]
     node.put("/v1/agent/service/deregister/job", source=OTHER_POD)
     assert instances(node, "job") == [("job", POD)]
-    assert "does not apply to a local request" in warning()
+    looped = {"source": PROXY, "headers": {"X-Forwarded-For": "127.0.0.1"}}
+    assert node.request("PUT", REGISTER, HEARTBEAT, **looped).status == 400
+
+
+def test_remote_requests_leave_the_servers_node_alone(server):
+    node = server()
+    disk, socket = {"Name": "disk", "TTL": "1h"}, {"Name": "db", "SocketPath": "/run/db"}
+    for path, body in (("/v1/agent/check/register", disk), (REGISTER, socket)):
+        refused = node.request("PUT", path, body, source=POD)
+        assert refused.status == 400 and "comes from another host" in refused.text
+        node.put(path, body)
+    node.put(REGISTER, HEARTBEAT)
+    node.put(REGISTER, HEARTBEAT, source=POD)
+    node.put(REGISTER, {"Name": "web", "Check": {"CheckID": "disk", "TTL": "1h"}}, source=POD)
+    assert instances(node, "job") == [("job", ""), (f"job@{POD}", POD)]
+    checks = node.get("/v1/agent/checks")
+    assert (checks["disk"]["ServiceID"], checks[f"disk@{POD}"]["ServiceID"]) == ("", "web")
+    node.put("/v1/agent/service/deregister/job", source=POD)
+    assert instances(node, "job") == [("job", "")]
+
+    node.config["use_client_address"] = False
+    node.restart()
+    node.put("/v1/agent/check/register", disk, source=POD)
+    node.put(REGISTER, {"Name": "cart"}, source=POD)
+    assert instances(node, "cart") == [("cart", "")]
+
+
+def test_client_agent_lists_a_container_at_its_node(server, client_agent):
+    agent = client_agent(server())
+    agent.put(REGISTER, HEARTBEAT, source=POD)
+    agent.put("/v1/agent/check/register", {"Name": "disk", "TTL": "1h"}, source=POD)
+    assert agent.get("/v1/agent/service/job")["Address"] == ""
+
+
+@pytest.mark.ci
+def test_second_address_of_the_server_is_local(network):
+    node = network.server(config={"client_addr": "0.0.0.0"})
+    inside = network.inside(node)
+    subprocess.run([*inside, "ip", "address", "add", "192.0.2.1/32", "dev", "lo"], check=True)
+    flags = [f"-http-addr=192.0.2.1:{node.http_port}", "-name=job"]
+    subprocess.run([*inside, node.binary, "services", "register", *flags], check=True)
+    assert instances(node, "job") == [("job", "")]
 
 
 def test_validate_reports_an_unused_setting(server):
@@ -151,7 +193,7 @@ def test_validate_reports_an_unused_setting(server):
 
 def test_certificate_of_the_original_host_is_accepted(server, target, tmp_path):
     certificate = create_certificate(tmp_path)
-    config = {**ENABLED, "unique_service_ids": True}
+    config = {"unique_service_ids": True}
     node = server(config=config, env={"SSL_CERT_FILE": str(certificate)})
     for address in (POD, OTHER_POD):  # the second pod replaces the first
         web = target(HEALTHY, certificate, alpn=["http/1.1"], host=address)
@@ -163,7 +205,7 @@ def test_certificate_of_the_original_host_is_accepted(server, target, tmp_path):
 
 @pytest.mark.long
 def test_server_without_the_setting_takes_over_the_checks(network, target):
-    servers = network.cluster()
+    servers = network.cluster(config={"use_client_address": False})
     first, second, _ = servers
     first.config.update(ENABLED)
     first.restart()
@@ -180,7 +222,7 @@ def test_server_without_the_setting_takes_over_the_checks(network, target):
 
 @pytest.mark.long
 def test_entry_of_a_replaced_pod_is_removed(network, target):
-    node = network.server(config=ENABLED)
+    node = network.server(config={"reconnect_timeout": "10s"})
     old, new = network.add_host(), network.add_host()
     with targets() as start:
         node.put(REGISTER, http_body(start(HEALTHY, host=old).port), source=old)

@@ -166,7 +166,7 @@ spec:
       {{- $_ := set $annotations $key $value }}
       {{- end }}
       annotations: {{- toYaml (omit $annotations "rollcall/settings") | nindent 8 }}
-        # The server's settings. See "Connect workloads" in docs/guides/kubernetes.md for "use_client_address": true.
+        # The server's settings. See "Settings for clients" in docs/guides/kubernetes.md.
         rollcall/settings: |
           {{- toPrettyJson $config | nindent 10 }}
     spec:

@@ -932,7 +932,7 @@ static void other_servers_are_told_what_all_need_alike_and_no_secret(void **stat
     assert_string_equal(told.p,
                         "domain=corp.\nperformance.raft_multiplier=1\nexternal_probe=true\n"
                         "registration_scope=cluster\nunique_service_ids=false\n"
-                        "use_client_address=false\nroute_imports=false\nsession_ttl_min=10s\n"
+                        "route_imports=false\nsession_ttl_min=10s\n"
                         "limits.kv_max_value_size=524288\nacl.enabled=true\n"
                         "acl.enable_key_list_policy=false\naudit.enabled=false\n");
     buf_fini(&told);

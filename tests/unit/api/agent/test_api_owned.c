@@ -552,8 +552,6 @@ static void a_registration_that_goes_astray_is_told(void **state)
         const char *from, *body;
         const char *said; /* how X-Definition-Warnings begins; "": not at all */
     } rows[] = {
-        {"10.1.0.9", "{\"Name\":\"bare\"}",
-         "the service has no Address, so clients connect to the server \"one\""},
         {"10.0.0.1", "{\"Name\":\"bare\"}", ""},
         {"10.1.0.9", "{\"Name\":\"other\",\"Address\":\"10.1.0.2\"}", ""},
         {"10.1.0.2",

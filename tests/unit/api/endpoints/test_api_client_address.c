@@ -1,4 +1,4 @@
-/* Tests which address and which check targets use_client_address stores. No check runs. */
+/* Tests which address and which check targets a remote registration gets. No check runs. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -166,7 +166,7 @@ static void ipv6_clients_get_brackets_unless_mapped(void **state)
     assert_target("X-Forwarded-For: fd00::7\r\n", "web", "", "'HTTP':'http://localhost:81/'",
                   "http://[fd00::7]:81/");
     assert_non_null(strstr(test_client_ask(&api, &client, "GET /v1/agent/service/web"),
-                           "\"lan_ipv6\":{\"Address\":\"fd00::7\",\"Port\":80}"));
+                           "\"Address\":\"fd00::7\""));
     (void)test_client_ask(&api, &client, "PUT /v1/agent/service/deregister/web");
     assert_target("X-Forwarded-For: [::ffff:10.1.0.7]:5, 10.9.9.9\r\n", "web", "", "'TCP':':81'",
                   "10.1.0.7:81");
@@ -183,7 +183,8 @@ static void unknown_client_addresses_are_refused(void **state)
     };
     for (size_t i = 0; i < COUNT(headers); i++) {
         assert_int_equal(put("service", headers[i], "{'Name':'web'}"), 400);
-        assert_non_null(strstr(client.body.p, "use_client_address"));
+        assert_non_null(strstr(client.body.p, "Set Address"));
+        assert_int_equal(put("check", headers[i], "{'Name':'disk','TTL':'1m'}"), 400);
         assert_int_equal(put("service", headers[i], "{'Name':'web','Address':'10.1.0.7'}"), 200);
     }
 }
