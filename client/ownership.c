@@ -51,7 +51,7 @@ enum ownership ownership_of(const json_t *instance, const char *stamp)
     if (listed == NULL) {
         return json_object_get(instance, "ID") != NULL ? OWNERSHIP_UNSTAMPED : OWNERSHIP_UNKNOWN;
     }
-    if (strcmp(listed, OWNERSHIP_OLDEST_STAMP) == 0 || strcmp(listed, OWNER_RELEASED_STAMP) == 0) {
+    if (strcmp(listed, OWNER_OLDEST_STAMP) == 0 || strcmp(listed, OWNER_RELEASED_STAMP) == 0) {
         return OWNERSHIP_HANDED_BACK;
     }
     const int order = strcmp(listed, stamp);

@@ -10,23 +10,20 @@
 
 #include "base/net/owner_stamp.h"
 
-/* Hands an instance back: the predecessor finds an older stamp, and registers again. */
-#define OWNERSHIP_OLDEST_STAMP "0"
-
 enum { OWNERSHIP_STAMP_SIZE = 32 };
 
 enum ownership {
     OWNERSHIP_UNKNOWN,   /* the response has no instance */
     OWNERSHIP_UNSTAMPED, /* another kind of client has registered the instance */
     OWNERSHIP_OWN,
-    OWNERSHIP_HANDED_BACK, /* it has that stamp, or OWNER_RELEASED_STAMP */
+    OWNERSHIP_HANDED_BACK, /* it has OWNER_OLDEST_STAMP or OWNER_RELEASED_STAMP */
     OWNERSHIP_EARLIER,     /* an earlier registration has overwritten this one */
     OWNERSHIP_LATER
 };
 
 /* Writes a new stamp: the current time and a random number. Stamps sort by time as strings.
  * With @confirms, a third part tells the registry that the process confirms the stamp in its reads.
- * A failed check then passes again only after such a read. */
+ * Its checks then pass only after a recent read. */
 void ownership_new_stamp(char stamp[OWNERSHIP_STAMP_SIZE], bool confirms);
 
 /* Returns true if @stamp has that third part. */

@@ -8,15 +8,18 @@
 #include "registry/cache/ttl_port.h"
 #include "registry/catalog/connection_watch.h"
 #include "registry/catalog/process_owner.h"
+#include "registry/client_agent.h"
+#include "registry/feature.h"
 
 #define MS_NS ((uint64_t)1000000)
+#define OWNERS_SILENT_NS (30000 * MS_NS) /* three times the longest pause of an owner */
 #define DISABLED_OUTPUT                                                                   \
     "Scripts are disabled on this agent; to enable, configure 'enable_script_checks' or " \
     "'enable_local_script_checks' to true"
-#define UNCONFIRMED_OUTPUT                                                                       \
-    OWNER_UNCONFIRMED_OUTPUT                                                                     \
-    " recently. Either it has exited and another program uses its address and port, or its ACL " \
-    "token is refused."
+#define UNCONFIRMED_OUTPUT                                                                      \
+    OWNER_UNCONFIRMED_OUTPUT                                                                    \
+    " recently. Either it has exited and another program uses its address and port, it cannot " \
+    "reach the registry, or its ACL token is refused."
 
 void hc_definition_encode(struct buf *out, const struct reg_check *row)
 {
@@ -276,21 +279,54 @@ static struct slice check_read_owner(const struct hc_check *check)
                : slice_of(NULL, 0);
 }
 
-/* Sends a result. It depends on the owner only if the store shows the probed check as critical,
- * because the API forwards no confirmation for another check. */
+/* Returns true if another instance than that of @check is healthy and awaits its owner. */
+static bool check_other_owner_is_silent(const struct hc_check *check)
+{
+    struct hash_cursor cursor = {0};
+    for (const struct hc_check *other;
+         (other = hc_checks_next(&check->hc->checks, &cursor)) != NULL;) {
+        if (other->state.owner.silent_since_ns != 0 &&
+            !slice_eq(other->service_id, check->service_id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns true if the registry may have caused the silence of the owner of @check. A disconnected
+ * client agent can refuse valid tokens. A server that has several owners and hears none of them is
+ * probably behind a failed load balancer or firewall. */
+static bool check_owner_is_cut_off(const struct hc_check *check)
+{
+    struct hc *hc = check->hc;
+    if (hc->options.client != NULL) {
+        return !hc->options.client->status(hc->options.client).connected;
+    }
+    return reg_feature_version(hc->options.store) < FEATURE_OWNER_SILENCE ||
+           ((hc->owner_seen_ns == 0 || hc_loop_now() - hc->owner_seen_ns >= OWNERS_SILENT_NS) &&
+            check_other_owner_is_silent(check));
+}
+
+/* Sends a result. A failure that the store has never shown ends without the owner, because the
+ * owner cannot have seen it. */
 static void check_send_result(struct hc_check *check, struct check_event event, struct slice output)
 {
-    if (check->state.status == REG_CRITICAL && check->state.definition.type == CHECK_TYPE_PROBE) {
+    if (check->state.definition.type == CHECK_TYPE_PROBE) {
+        const bool is_critical = check->state.status == REG_CRITICAL;
         struct reg_reader *reader = check->hc->reader;
         struct reg_check stored;
         reg_read_begin(reader);
         const struct slice owner = check_read_owner(check);
-        event.needs_owner =
-            owner.len > 0 && reg_check_find(reader, check->node, check->id, &stored) &&
+        const bool has_failed =
+            is_critical && owner.len > 0 &&
+            reg_check_find(reader, check->node, check->id, &stored) &&
             (reg_status_of(stored.status) == REG_CRITICAL || slice_is(owner, OWNER_RELEASED_STAMP));
         const bool shows_unconfirmed =
-            event.needs_owner && slice_starts(stored.output, SLICE_LIT(OWNER_UNCONFIRMED_OUTPUT));
+            has_failed && slice_starts(stored.output, SLICE_LIT(OWNER_UNCONFIRMED_OUTPUT));
         reg_read_end(reader);
+        event.needs_owner = is_critical ? has_failed : owner.len > 0;
+        event.is_owner_cut_off =
+            check->state.owner.silent_since_ns != 0 && check_owner_is_cut_off(check);
         if (shows_unconfirmed) { /* a standby process acts on it, so it must not be outdated */
             hc_publisher_expedite(check);
         }
@@ -318,6 +354,7 @@ void hc_check_confirm_owner(struct hc_check *check, struct slice stamp)
     const bool is_owner = stamp.len > 0 && slice_eq(stamp, check_read_owner(check));
     reg_read_end(check->hc->reader);
     if (is_owner) {
+        check->hc->owner_seen_ns = hc_loop_now();
         check_send(check, (struct check_event){.kind = CHECK_OWNER_SEEN}, slice_of(NULL, 0));
     }
 }

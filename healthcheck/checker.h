@@ -50,6 +50,7 @@ struct hc {
     struct hc_host_tests host_tests;
     struct hc_sessions sessions;
     uint64_t spread;                         /* check.c: see struct check_context */
+    uint64_t owner_seen_ns;                  /* check.c: the last confirmation of any owner, or 0 */
     struct extra_budget budget;              /* check.c */
     struct hc_failed_targets failed_targets; /* check.c */
     unsigned extra_metric;                   /* probing.c */

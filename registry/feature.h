@@ -28,6 +28,7 @@ enum {
     FEATURE_RELEASE_KEYS = 16,   /* the release of a gateway's hold has its own key */
     FEATURE_SAVED_CHECKS = 16,   /* maintenance outlives its instance or node */
     FEATURE_URL_ADDRESSES = 16,  /* a URL in an address identifies its host in the catalog */
+    FEATURE_OWNER_SILENCE = 16,  /* servers forward an owner's confirmation of a passing check */
 
     FEATURE_VERSION = 16 /* of this program: the highest value above */
 };

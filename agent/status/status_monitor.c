@@ -8,7 +8,6 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "agent/status/address_conflicts.h"
 #include "agent/status/checks.h"
 #include "base/clock.h"
 #include "base/worker.h"
@@ -20,8 +19,7 @@ struct status_monitor {
     struct status_options options;
     struct reg_reader *reader; /* NULL on a client agent */
     struct reg_cluster_view view;
-    struct address_conflicts conflicts;
-    uint64_t host_due_ms, store_due_ms, catalog_due_ms;
+    uint64_t host_due_ms, store_due_ms;
 };
 
 struct status_text status_duration(uint64_t seconds)
@@ -65,16 +63,6 @@ static void status_monitor_check_store(struct status_monitor *monitor)
     monitor->store_due_ms = status_monitor_next_round(began_ms);
 }
 
-static void status_monitor_check_catalog(struct status_monitor *monitor)
-{
-    const uint64_t began_ms = clock_mono_ms();
-    reg_read_begin(monitor->reader);
-    address_conflicts_check(&monitor->conflicts, monitor->reader);
-    reg_read_end(monitor->reader);
-    problems_end_round(FROM_CATALOG);
-    monitor->catalog_due_ms = status_monitor_next_round(began_ms);
-}
-
 static uint64_t status_monitor_step(struct worker *worker)
 {
     struct status_monitor *monitor = container_of(worker, struct status_monitor, worker);
@@ -95,9 +83,6 @@ static uint64_t status_monitor_step(struct worker *worker)
     if (is_server && status_monitor_is_due(monitor, monitor->store_due_ms)) {
         status_monitor_check_store(monitor);
     }
-    if (is_server && status_monitor_is_due(monitor, monitor->catalog_due_ms)) {
-        status_monitor_check_catalog(monitor);
-    }
     problems_update(is_server);
     return clock_mono_ms() + STEP_MS;
 }
@@ -111,7 +96,6 @@ int status_monitor_start(struct status_monitor **out,
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
     monitor->options = *options;
-    monitor->catalog_due_ms = clock_mono_ms() + ROUND_MS; /* the start does not wait for it */
     worker_init(&monitor->worker, status_monitor_step);
     int rc = options->stats->client == NULL
                  ? reg_reader_open(options->stats->store, NULL, NULL, &monitor->reader)

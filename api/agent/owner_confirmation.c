@@ -1,8 +1,8 @@
 /* The parameter ?owner= of GET /v1/agent/service/ and /v1/agent/health/service/id/.
  *
- * With it, a process confirms that it still runs (registry/catalog/process_owner.h). Each critical
- * probed check of its instance gets the confirmation, on the path of a heartbeat. The read does not
- * wait for that, and a lost confirmation is repeated by the next read. */
+ * With it, a process confirms that it still runs (registry/catalog/process_owner.h). Each probed
+ * check of its instance gets the confirmation, on the path of a heartbeat. The read does not wait
+ * for that, and a lost confirmation is repeated by the next read. */
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
@@ -60,7 +60,7 @@ static void confirmation_send(struct reg_prober *prober,
     }
 }
 
-/* Confirms the critical probed checks of @service. Call it in a read transaction. */
+/* Confirms the probed checks of @service. Call it in a read transaction. */
 static void confirmation_send_all(struct api_req *r,
                                   const struct reg_service *service,
                                   struct slice stamp)
@@ -70,8 +70,7 @@ static void confirmation_send_all(struct api_req *r,
     reg_instance_checks(r->reader, &it, service->node, service->id);
     for (unsigned n = 0; n < EXAMINED_CHECKS_MAX && reg_checks_next(&it, &check); n++) {
         const uint8_t kind = check.probe.kind;
-        if (reg_status_of(check.status) == REG_CRITICAL && kind != REG_PROBE_NONE &&
-            kind != REG_PROBE_TTL && kind != REG_PROBE_ALIAS) {
+        if (kind != REG_PROBE_NONE && kind != REG_PROBE_TTL && kind != REG_PROBE_ALIAS) {
             confirmation_send(r->server->prober, &check, stamp);
         }
     }

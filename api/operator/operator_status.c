@@ -50,7 +50,7 @@ static void status_copy_problem(void *copies, const struct problem *problem)
 static void status_put_problem(struct api_req *r, struct json *j, const struct problem *problem)
 {
     const struct condition_row *row = &conditions[problem->condition];
-    const bool is_of_cluster = problem->source == FROM_STORE || problem->source == FROM_CATALOG;
+    const bool is_of_cluster = problem->source == FROM_STORE;
     const char *node = problem->node[0] != '\0' || is_of_cluster ? problem->node : r->server->node;
     json_emit(j, "{Condition:?,Severity:?,Node:?,Subject:?,Cause:?", J(row->name),
               J(severity_names[row->severity]), J(node), J(problem->subject), J(problem->cause));

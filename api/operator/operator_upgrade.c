@@ -20,6 +20,7 @@ static const char *const features[] = {
     "Maintenance that survives a deregistration",
     "Releases of held routes that no gateway's report can overwrite",
     "Addresses with a scheme or a port that are returned as registered",
+    "Instances that stop passing after their process is killed",
 };
 
 static void upgrade_put_features(struct json *j, bool is_pending)

@@ -119,10 +119,6 @@ const struct condition_row conditions[CONDITION_COUNT] = {
         "-cluster=NAME -purge`."),
     ROW(SYNC_ERRORS, "sync_errors", WARNING, SYNC_KEYS, 0, 60,
         "Run `rollcall kubernetes status` for the Services and their errors."),
-    ROW(ADDRESS_CONFLICT, "address_conflict", CRITICAL, ALL_SERVICES, 0, 0,
-        "Check which program listens there. Remove the other instance, usually the earlier one, "
-        "with `rollcall services deregister -id=ID` at the agent of its node. If they share "
-        "the address on purpose, register them with the metadata shared-address=true."),
     ROW(GATEWAY_OUTDATED, "gateway_outdated", WARNING, SERVICE, 0, 30,
         "Run `rollcall routes gateways`, and read the log of the gateway's updater. For a "
         "retired gateway, run `rollcall kv delete rollcall/gateways/NAME`."),

@@ -151,7 +151,7 @@ static void condition_mark_cut(enum condition condition, enum problem_source sou
 {
     struct condition_state *state = &states[condition];
     /* These sources can take long to report again. */
-    const bool is_slow = source == FROM_EVENT || source == FROM_STORE || source == FROM_CATALOG;
+    const bool is_slow = source == FROM_EVENT || source == FROM_STORE;
     const uint64_t until_ms =
         clock_mono_ms() + (is_slow ? condition_event_lifetime_ms(condition) : REMOTE_LIFETIME_MS);
     uint64_t *cut_ms = source == FROM_SERVER ? &state->remote_cut_until_ms : &state->cut_until_ms;

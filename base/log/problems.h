@@ -24,10 +24,9 @@ enum {
 /* The source of a problem decides when it ends, and whether other agents receive it. */
 enum problem_source {
     /* These end with the first problems_end_round() without a report. Every server finds those of
-     * the first three sources itself, so they are not sent. */
+     * the first two sources itself, so they are not sent. */
     FROM_CLUSTER_VIEW,
     FROM_STORE,
-    FROM_CATALOG, /* a scan of all instances, which has its own schedule */
     FROM_HOST,
     FROM_LINKS, /* the connections between servers */
     /* This one ends with problem_clear(). */

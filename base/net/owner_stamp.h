@@ -5,6 +5,10 @@
 
 #define OWNER_STAMP_KEY "librollcall-registration"
 
+/* The value that hands an instance back: the predecessor finds an older stamp, and registers again.
+ * Until then, no process confirms the instance. */
+#define OWNER_OLDEST_STAMP "0"
+
 /* The value for an instance that stays registered after its process has stopped. Its probed checks
  * become critical, and any process can take it over. */
 #define OWNER_RELEASED_STAMP "0-0-c"

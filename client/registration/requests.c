@@ -55,7 +55,7 @@ static void requests_register(struct registration_instance *instance,
         request_param(out, "replace-existing-checks", "true"); /* in Consul, it ends maintenance */
     }
     json_t *body = instance->service.body;
-    const char *stamp = request == SEND_HAND_BACK ? OWNERSHIP_OLDEST_STAMP
+    const char *stamp = request == SEND_HAND_BACK ? OWNER_OLDEST_STAMP
                         : request == SEND_RELEASE ? OWNER_RELEASED_STAMP
                                                   : instance->stamp;
     if (instance->service.has_stamp &&

@@ -21,6 +21,8 @@
 #define OWNER_SEEN_NS (1500 * MS_NS)
 /* It is valid for longer if it creates the check, or follows a success, which is then repeated. */
 #define OWNER_TRUSTED_NS (12000 * MS_NS)
+/* A check stays healthy for this time without one. Clients send one at least every 10 s. */
+#define OWNER_SILENCE_NS (55000 * MS_NS)
 
 /* One call of check_step(). */
 struct step {
@@ -91,6 +93,9 @@ static void step_set_status(struct check_state *state, enum reg_status status)
     if (status != REG_CRITICAL || state->status != REG_CRITICAL) {
         state->owner.seen_until_ns = 0;
         state->owner.is_awaited = false;
+    }
+    if (status == REG_CRITICAL) {
+        state->owner.silent_since_ns = 0;
     }
     state->status = status;
 }
@@ -322,8 +327,32 @@ static void probes_connection_closed(struct step *step)
 /* Returns true if the result of @step may come from another program on the target's port. */
 static bool probes_lack_owner(const struct step *step)
 {
-    return step->event->needs_owner && step->state->status == REG_CRITICAL &&
-           step->context->now_ns >= step->state->owner.seen_until_ns;
+    const struct check_state *state = step->state;
+    const struct check_context *context = step->context;
+    if (!step->event->needs_owner) {
+        return false;
+    }
+    if (state->status == REG_CRITICAL) {
+        return context->now_ns >= state->owner.seen_until_ns;
+    }
+    const uint64_t stalled_ns = context->stalled_ns - state->owner.stalled_ns;
+    return state->owner.silent_since_ns != 0 &&
+           context->now_ns >= state->owner.silent_since_ns + OWNER_SILENCE_NS + stalled_ns;
+}
+
+/* The owner's silence starts again whenever this node may have missed a confirmation. */
+static void probes_measure_silence(struct step *step)
+{
+    struct check_state *state = step->state;
+    const struct check_context *context = step->context;
+    if (!step->event->needs_owner || state->status == REG_CRITICAL) {
+        state->owner.silent_since_ns = 0;
+    } else if (state->owner.silent_since_ns == 0 || step->event->is_owner_cut_off ||
+               context->contact.state != REG_CONTACT_OK ||
+               context->contact.interrupted_ms * MS_NS > state->owner.silent_since_ns) {
+        state->owner.silent_since_ns = context->now_ns;
+        state->owner.stalled_ns = context->stalled_ns;
+    }
 }
 
 /* A success that has waited for the owner is repeated at once. */
@@ -332,6 +361,7 @@ static void probes_see_owner(struct step *step)
     struct check_state *state = step->state;
     const uint64_t valid_ns = state->owner.is_awaited ? OWNER_TRUSTED_NS : OWNER_SEEN_NS;
     state->owner.seen_until_ns = MAX(state->owner.seen_until_ns, step->context->now_ns + valid_ns);
+    state->owner.silent_since_ns = 0;
     if (state->owner.is_awaited) {
         state->owner.is_awaited = false;
         countdown_stop(state);
@@ -345,6 +375,7 @@ static void probes_count_result(struct step *step)
 {
     struct check_state *state = step->state;
     const bool was_critical = state->status == REG_CRITICAL;
+    probes_measure_silence(step);
     const bool lacks_owner = probes_lack_owner(step);
     enum reg_status status;
     state->probe.was_dropped = false;
@@ -353,11 +384,12 @@ static void probes_count_result(struct step *step)
     }
     const bool awaits_owner = lacks_owner && step->event->status != REG_CRITICAL;
     step->actions.expedite_output = lacks_owner && awaits_owner != state->owner.is_awaited;
-    state->owner.is_awaited = awaits_owner;
     if (awaits_owner) {
         step_publish(step, REG_CRITICAL, CHECK_PUBLISH_UNCONFIRMED);
+        state->owner.is_awaited = true;
         return;
     }
+    state->owner.is_awaited = false;
     status = lacks_owner ? REG_CRITICAL : status; /* the thresholds can make a failure a warning */
     step_publish(step, status, CHECK_PUBLISH_OUTPUT);
     if (state->probe.extra.is_provisional) { /* a short restart must not deregister the instance */

@@ -88,7 +88,8 @@ struct check_event {
     enum reg_status status; /* of the check at its start, or of a row, probe, result or heartbeat */
     uint64_t duration_ns;   /* of a probe */
     bool was_silent;  /* a connection has ended by the host timeout, but the host is not lost */
-    bool needs_owner; /* this result ends a critical status only after CHECK_OWNER_SEEN */
+    bool needs_owner; /* a successful result applies only after a recent CHECK_OWNER_SEEN */
+    bool is_owner_cut_off; /* a fault of the registry may have prevented that confirmation */
     struct hc_probe_outcome outcome;
     struct check_start start;
 };
@@ -146,6 +147,9 @@ struct check_state {
     struct {
         uint64_t seen_until_ns; /* a result before this time may end the critical status */
         bool is_awaited;        /* the last result was a success, which could not do that */
+        /* The first result without a later confirmation, of a check that is not critical; or 0. */
+        uint64_t silent_since_ns;
+        uint64_t stalled_ns; /* the sum of the context at that time */
     } owner;
     /* The countdown of DeregisterCriticalServiceAfter. */
     struct {

@@ -1,7 +1,7 @@
 /* Instances whose process confirms that it still runs.
  *
- * Another program can get the address and port of a process that was killed. A failed probe of such
- * an instance therefore passes again only after a confirmation of its process. */
+ * Another program can get the address and port of a process that was killed. A successful probe of
+ * such an instance therefore applies only after a recent confirmation of its process. */
 #ifndef REGISTRY_CATALOG_PROCESS_OWNER_H_
 #define REGISTRY_CATALOG_PROCESS_OWNER_H_
 
@@ -22,8 +22,9 @@ static inline struct slice reg_confirming_owner(const struct reg_service *servic
     }
     const bool is_from_process =
         service->origin == REG_ORIGIN_AGENT || service->origin == REG_ORIGIN_CLUSTER;
-    return is_from_process && dashes >= 2 && stamp.len <= REG_OWNER_STAMP_MAX ? stamp
-                                                                              : slice_of(NULL, 0);
+    const bool confirms = dashes >= 2 || slice_is(stamp, OWNER_OLDEST_STAMP);
+    return is_from_process && confirms && stamp.len <= REG_OWNER_STAMP_MAX ? stamp
+                                                                           : slice_of(NULL, 0);
 }
 
 #endif

@@ -105,8 +105,8 @@ static void response_report_rejection(struct request *r, const struct answer *an
                        answer->status, SLICE_ARGS(buf_slice(&answer->body)));
     } else if (answer->status == 403 && api_flag(&r->pub, "owner")) {
         problem_report(FROM_EVENT, CONDITION_REGISTRATION_REJECTED, slice_str(client),
-                       "The process at %s cannot confirm its instance %.*s, so a failed check "
-                       "would stay critical. Its token is rejected: %.*s",
+                       "The process at %s cannot confirm its instance %.*s, which therefore "
+                       "becomes critical. Its token is rejected: %.*s",
                        client, SLICE_ARGS(r->pub.tail), SLICE_ARGS(buf_slice(&answer->body)));
     }
 }

@@ -1,4 +1,4 @@
-"""A failed check passes again only after the process that owns its instance has confirmed it."""
+"""A probe passes only while the process that owns its instance confirms it."""
 
 import signal
 import socket
@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from tests.support.harness import until
+from tests.support.harness import TIMEOUT_S, until
 from tests.system.cli.running import instances, listed, maintenance_reasons, start, wait_listed
 from tests.system.client_agents.registrations import REGISTER, pretend_reboot, wait_connected
 from tests.system.health.probe_helpers import targets
@@ -182,7 +182,7 @@ def test_disconnected_agent_accepts_a_confirmation(server, client_agent, instanc
 
 def test_stamps_of_other_programs_need_no_confirmation(server, instance):
     node = server()
-    for number, stamp in enumerate(["", "0", "1-2", "1-2-" + "3" * 60]):
+    for number, stamp in enumerate(["", "1-2", "1-2-" + "3" * 60]):
         web = instance(node, node, f"web-{number}", stamp=stamp)
         web.fail_once()
         web.wait("passing")
@@ -238,3 +238,27 @@ def test_command_confirms_a_program_that_starts_slowly(server, client_agent, sta
     assert run.signals() == []
     run.signal(signal.SIGUSR1)
     wait_listed(node)
+
+
+@pytest.mark.long
+def test_silence_fails_a_check_unless_the_registry_may_cause_it(
+    cluster, server, client_agent, instance
+):
+    servers, unreachable, stopped = cluster(), server(), server()
+    offline = client_agent(stopped)
+    kept = [instance(unreachable, unreachable, name) for name in ("cut-off", "cut-off-too")]
+    kept.append(instance(offline, stopped, "offline"))
+    kept[-1].check = lambda: offline.get("/v1/agent/checks")["service:offline"]
+    stopped.kill()
+    running = instance(servers[0], servers[2], "running", ADDRESS)
+    silent = [
+        instance(servers[0], servers[2], "handed-back", ADDRESS, stamp="0"),
+        instance(client_agent(servers), servers[2], "killed"),
+    ]
+
+    def have_failed():
+        running.read(servers[1])
+        assert {each.check()["Status"] for each in (*kept, running)} == {"passing"}
+        return all(UNCONFIRMED in each.check()["Output"] for each in silent)
+
+    until("the failures", have_failed, timeout_s=55 + TIMEOUT_S)

@@ -478,6 +478,54 @@ static void thresholds_cause_no_warning_without_the_owner(void **unused)
     assert_int_equal(check.status, REG_CRITICAL);
 }
 
+/* Sends a success every 5 s for @seconds. Returns the status. */
+static enum reg_status probe_owned(unsigned seconds, bool is_cut_off)
+{
+    const struct check_event event = {.kind = CHECK_RESULT,
+                                      .status = REG_PASSING,
+                                      .needs_owner = true,
+                                      .is_owner_cut_off = is_cut_off};
+    for (unsigned passed = 0; passed < seconds; passed += 5) {
+        context.now_ns += 5 * SECOND;
+        (void)check_step(&check, &event, &context);
+    }
+    return check.status;
+}
+
+static void a_healthy_check_fails_after_a_minute_without_its_owner(void **unused)
+{
+    (void)unused;
+    start(start_event(CHECK_RESUMED, CHECK_TYPE_PROBE, REG_PASSING));
+    assert_int_equal(probe_owned(55, false), REG_PASSING);
+    send(CHECK_OWNER_SEEN, REG_PASSING);
+    assert_int_equal(probe_owned(55, false), REG_PASSING);
+    assert_int_equal(probe_owned(5, false), REG_CRITICAL);
+    assert_true(check.countdown.is_running);
+    assert_true(send(CHECK_OWNER_SEEN, REG_PASSING).set_timer);
+    assert_int_equal(probe_owned(55, false), REG_PASSING);
+}
+
+static void an_outage_of_the_registry_is_no_silence_of_the_owner(void **unused)
+{
+    (void)unused;
+    enum { CUT_OFF, NO_LEADER, ENDED_ELECTION, STALL, OUTAGES };
+    for (int outage = 0; outage < OUTAGES; outage++) {
+        start(start_event(CHECK_RESUMED, CHECK_TYPE_PROBE, REG_PASSING));
+        probe_owned(5, false);
+        if (outage == CUT_OFF || outage == NO_LEADER) {
+            context.contact.state = outage == NO_LEADER ? REG_CONTACT_LOST : REG_CONTACT_OK;
+            assert_int_equal(probe_owned(600, outage == CUT_OFF), REG_PASSING);
+            context.contact.state = REG_CONTACT_OK;
+        } else {
+            context.now_ns += 600 * SECOND;
+            context.stalled_ns += outage == STALL ? 600 * SECOND : 0;
+            context.contact.interrupted_ms = outage == STALL ? 0 : context.now_ns / (SECOND / 1000);
+        }
+        assert_int_equal(probe_owned(50, false), REG_PASSING);
+        assert_int_equal(probe_owned(10, false), REG_CRITICAL);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -496,6 +544,8 @@ int main(void)
         cmocka_unit_test(a_confirmation_during_a_failure_is_valid_only_briefly),
         cmocka_unit_test(only_the_start_after_a_registration_confirms_the_owner),
         cmocka_unit_test(thresholds_cause_no_warning_without_the_owner),
+        cmocka_unit_test(a_healthy_check_fails_after_a_minute_without_its_owner),
+        cmocka_unit_test(an_outage_of_the_registry_is_no_silence_of_the_owner),
         cmocka_unit_test(an_interruption_continues_a_saved_ttl),
         cmocka_unit_test(a_countdown_excludes_stalls_and_ends_with_a_registration),
         cmocka_unit_test(a_restart_or_move_inherits_the_countdown),
