@@ -453,10 +453,20 @@ static int write_json(const char *p, size_t n, void *out)
     return buf_ok(out) ? 0 : -1;
 }
 
-void service_write(const struct service *s, const char *own, const char *status, struct buf *out)
+bool service_probes_own_address(const struct service *s)
+{
+    return (s->http != NULL && s->http[0] == '/') || (s->grpc != NULL && s->grpc[0] == '/') ||
+           (s->tcp != NULL && (s->tcp[0] == '/' || s->tcp[0] == '\0'));
+}
+
+void service_write(const struct service *s,
+                   const char *own,
+                   const char *node,
+                   const char *status,
+                   struct buf *out)
 {
     const char *address = s->address != NULL ? s->address : own;
-    const char *host = address[0] != '\0' ? address : "127.0.0.1";
+    const char *host = address[0] != '\0' ? address : node[0] != '\0' ? node : "127.0.0.1";
     json_t *body = json_copy(s->body);
     json_t *checks = json_array();
     bool ok =

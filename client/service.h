@@ -50,9 +50,17 @@ int service_add_unnamed_route(json_t *meta,
                               unsigned number,
                               struct rollcall_error *e);
 
+/* Returns true if a check of @s probes the service's own address. */
+bool service_probes_own_address(const struct service *s);
+
 /* Append the body that registers @s, whose TTL check begins as @status ("passing"). @own is the
- * address to give when the user gave none; "": the registry is on this host, and knows.
+ * address to give when the user gave none; "": the registry is on this host, and knows. The
+ * checks then probe @node, the address of its node, if that is not empty.
  * Without memory @out has failed. */
-void service_write(const struct service *s, const char *own, const char *status, struct buf *out);
+void service_write(const struct service *s,
+                   const char *own,
+                   const char *node,
+                   const char *status,
+                   struct buf *out);
 
 #endif

@@ -100,6 +100,7 @@ static int run_register(struct run *r, struct cli_call *call, struct errmsg *err
     const struct supervision_options supervision = {.define = run_definition_complete,
                                                     .arg = &r->definition,
                                                     .on_passing = run_split_on_passing,
+                                                    .port_is_foreign = run_port_is_foreign,
                                                     .shares_port = r->shares_port};
     struct rollcall_error e;
     if (client_new_with_credentials(&options, call->client.credentials, &r->client, &e) != 0 ||
@@ -135,6 +136,8 @@ static int run_setup(struct run *r, struct cli_call *call, struct errmsg *e)
     stop->port = (uint16_t)definition_port(r->definition.service);
     r->shares_port =
         !run_program_inherits_sockets() && run_port_is_in_use(stop->address, stop->port);
+    const json_t *meta = json_object_get(r->definition.service, "Meta");
+    run_port_watch(strcasecmp(object_str(meta, "shared-address"), "true") == 0 ? 0 : stop->port);
     return run_program_init(&stop->program, e);
 }
 
@@ -198,7 +201,7 @@ const struct cli_command cli_run_program = {
         "Starts the program and registers it. The instance is in lookups while its checks pass. "
         "Without a check flag or a check in the definition, it gets a TCP check of its port. An "
         "unreachable registry does not delay the start, and a lost instance is registered "
-        "again.\n\n"
+        "again. While another program has the port, the registration waits.\n\n"
         "On SIGTERM or SIGINT, the command takes the instance out of lookups, waits for -drain, "
         "passes the signal to the program, and waits for its exit. The registry can add at most 4 "
         "seconds to the drain. A second signal skips the drain, unless it follows within a second. "

@@ -65,7 +65,7 @@ static void requests_register(struct registration_instance *instance,
     } else if (instance->is_complete) {
         requests_add_body(body, out);
     } else {
-        service_write(&instance->service, context->own_address,
+        service_write(&instance->service, context->own_address, context->node_address,
                       context->ttl_failure != NULL ? "critical" : instance->ttl_status, &out->body);
     }
 }

@@ -26,6 +26,7 @@ struct registration_instance {
 
 struct request_context {
     const char *own_address;  /* for an incomplete definition without an address */
+    const char *node_address; /* for its checks, if own_address is empty too */
     const char *node_query;   /* the path of SEND_FIND_NODE */
     const char *ttl_failure;  /* unless NULL, the TTL check is critical with this output */
     const char *lost_address; /* NULL unless the host has lost it; reads then confirm nothing */

@@ -33,7 +33,8 @@ int supervision_start(struct rollcall *client,
         .instance.service = {.id = "the instance", .has_stamp = true},
         .define = options->define,
         .define_arg = options->arg,
-        .on_passing = options->on_passing};
+        .on_passing = options->on_passing,
+        .port_is_foreign = options->port_is_foreign};
     ownership_new_stamp(s->registration.instance.stamp, true);
     servers_avoid_host(&client->loop.servers, (struct ip){.len = 0}); /* until it has an address */
     const int rc = registration_start(&s->registration, e);

@@ -23,6 +23,10 @@ struct supervision_options {
     /* Runs on the library's thread when the checks begin to pass. It must not block. May be NULL.
      */
     void (*on_passing)(void);
+    /* Returns true if another program has the instance's port at @address, which may be empty. The
+     * instance is neither registered nor confirmed meanwhile. It runs on the library's thread
+     * before each request. May be NULL. */
+    bool (*port_is_foreign)(const char *address);
     bool shares_port; /* another process listened on the port before the program started */
 };
 

@@ -12,7 +12,7 @@
 
 #define HUNG_OUTPUT "the program has stopped calling rollcall_heartbeat()"
 
-enum { DEFINE_RETRY_MS = 1000 };
+enum { DEFINE_RETRY_MS = 1000, PORT_RETRY_MS = 500 };
 
 /* Returns the address in the instance's registration, which may be empty. */
 static const char *registration_address(const struct rollcall_registration *r)
@@ -179,6 +179,16 @@ static bool registration_place(struct rollcall_registration *r,
     return true;
 }
 
+/* Returns true if another program has the instance's port. Any registration or read would then let
+ * the instance pass for that program. A stop continues, because it only removes the instance. */
+static bool registration_lacks_port(const struct rollcall_registration *r)
+{
+    const char *address = registration_address(r);
+    return r->port_is_foreign != NULL && r->state.phase != REGISTRATION_DRAINING &&
+           r->state.phase != REGISTRATION_LEAVING &&
+           r->port_is_foreign(address[0] != '\0' ? address : r->placement.node_address);
+}
+
 /* Returns true if the program has called rollcall_heartbeat(), but not for two thirds of the TTL.
  * The next heartbeat reports that within the last third. */
 static bool registration_is_hung(struct rollcall_registration *r, uint64_t now_ms)
@@ -202,13 +212,19 @@ static bool registration_ask(struct task *t,
     }
     const char *node_query = placement_node_query(&r->placement);
     struct registration_event event = registration_event_of(t, EVENT_DUE, to->id);
-    event.needs_node = r->policy.is_supervised && !r->state.was_registered && node_query != NULL &&
-                       registration_address(r)[0] == '\0';
+    event.needs_node =
+        (r->policy.is_supervised || service_probes_own_address(&r->instance.service)) &&
+        !r->state.was_registered && node_query != NULL && registration_address(r)[0] == '\0';
+    if (!event.needs_node && registration_lacks_port(r)) {
+        t->due_ms = now_ms + PORT_RETRY_MS;
+        return false;
+    }
     event.has_lost_address = r->state.was_registered && registration_has_lost_address(r);
     const struct registration_action action =
         registration_step(&r->state, &r->policy, &event, now_ms);
     const struct request_context context = {
         .own_address = r->placement.own_address,
+        .node_address = r->placement.node_address,
         .node_query = node_query,
         .ttl_failure = registration_is_hung(r, now_ms) ? HUNG_OUTPUT : NULL,
         .lost_address = event.has_lost_address ? registration_address(r) : NULL,

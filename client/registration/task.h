@@ -25,6 +25,7 @@ struct rollcall_registration {
     json_t *(*define)(void *arg, const char *own_address, const char *node_address);
     void *define_arg;
     void (*on_passing)(void);
+    bool (*port_is_foreign)(const char *address);
 };
 
 /* Passes @r to the loop of r->client. @r is from calloc(), and has its policy and instance. The

@@ -289,15 +289,38 @@ def test_overlapping_restart_keeps_the_new_instance(node, start, drains_first):
 
 
 def test_second_copy_that_fails_leaves_the_first_in_lookups(node, start):
-    first = start(node, "-meta=copy=1")
+    first = start(node, "-meta=copy=1", options=["shared"])
     wait_listed(node)
-    second = start(node, "-meta=copy=2", port=first.port, options=["late"])
+    second = start(node, "-meta=copy=2", port=first.port, options=["shared"])
     second.wait_logged("registered web-")
-    assert second.program
-    second.signal(signal.SIGUSR1)
-    assert second.wait() == 1
+    os.kill(second.program, signal.SIGKILL)
+    second.wait()
     assert listed(node)
     until("the first definition", lambda: listed(node)[0]["Meta"]["copy"] == "1")
+
+
+def test_registration_waits_while_another_program_has_the_port(node, start):
+    with socket.create_server(("", 0)) as other:
+        port = other.getsockname()[1]
+        run = start(node, port=port, options=["late"])
+        start(node, "-id=proxied", "-meta=shared-address=true", port=port, options=["late"])
+        run.wait_logged("another program has port")
+        assert wait_listed(node)["ID"] == "proxied"
+        assert len(instances(node)) == 1
+    assert run.program
+    run.signal(signal.SIGUSR1)
+    run.wait_logged("passes its checks")
+
+
+def test_program_that_loses_its_port_confirms_nothing(node, start):
+    run = start(node, "-check-interval=1s", options=["stop=SIGHUP"])
+    run.wait_logged("passes its checks")
+    run.signal(signal.SIGHUP)
+    until("the signal", run.signals)
+    until("the failure", lambda: not listed(node))
+    with socket.create_server(("", run.port)):
+        run.wait_logged("another program has port")
+        until("the explanation", lambda: "has not confirmed it" in str(instances(node)))
 
 
 def test_lost_instance_is_registered_again(node, start):

@@ -94,6 +94,16 @@ def test_drain_of_a_shared_id_is_confirmed(network, program):
     assert addresses(node) == hosts[:1]
 
 
+def test_library_probes_the_address_of_its_node(network, program):
+    node = network.server()
+    agent = network.client_agent(node)
+    env = {"CONSUL_HTTP_ADDR": f"127.0.0.1:{agent.http_port}", "FIND_ADDRESS": "1"}
+    options = {"stdin": subprocess.PIPE, "prefix": network.inside(agent)}
+    program("client-lifecycle", "serve", 0, env={**env, "CHECK_URL": "/"}, **options)
+    until("a probe", lambda: f"http://{agent.host}:" in str(instances(node)))
+    assert instances(node)[0]["Service"]["Address"] == ""
+
+
 def test_successor_wins_although_the_predecessors_clock_was_ahead(server, program):
     service = Service(program, server())
     future = "4000000000000000000-00000000"

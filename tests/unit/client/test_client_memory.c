@@ -95,7 +95,7 @@ static void define_service(void)
     struct service s;
     struct buf out = BUF_INIT;
     if (service_init(&s, &web, NULL) == 0) {
-        service_write(&s, "10.0.0.1", "passing", &out);
+        service_write(&s, "10.0.0.1", "", "passing", &out);
         service_fini(&s);
     }
     if (buf_ok(&out) && out.len > 0) {

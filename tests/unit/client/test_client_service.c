@@ -27,7 +27,7 @@ static void expect_body(const struct rollcall_service *s, const char *own, const
     if (service_init(&copy, s, &e) != 0) {
         fail_msg("%s", e.text);
     }
-    service_write(&copy, own, "passing", &out);
+    service_write(&copy, own, "", "passing", &out);
     buf_add_char(&out, '\0');
     assert_true(buf_ok(&out));
     assert_string_equal(out.p, body);
@@ -149,7 +149,7 @@ static void a_route_needs_no_id(void **state)
     struct service copy;
     struct buf out = BUF_INIT;
     assert_int_equal(service_init(&copy, &s, NULL), 0);
-    service_write(&copy, "", "passing", &out);
+    service_write(&copy, "", "", "passing", &out);
     buf_add_char(&out, '\0');
     assert_non_null(strstr(out.p,
                            "{\"route-\":\"GET /a\",\"route-get\":\"GET /b\","
