@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/net/host.h"
 #include "client/fail.h"
 #include "client/ownership.h"
 #include "client/route.h"
@@ -424,8 +425,9 @@ static json_t *target_json(const struct service *s,
     }
     /* A gRPC check of the whole server names no service, and has no slash. */
     what += scheme[0] == '\0' && what[1] == '\0' ? 1 : 0;
-    return json_sprintf(strchr(host, ':') != NULL ? "%s[%s]:%u%s" : "%s%s:%u%s", scheme, host,
-                        s->port, what);
+    const struct slice name = host_of(slice_str(host));
+    return json_sprintf(memchr(name.p, ':', name.len) != NULL ? "%s[%.*s]:%u%s" : "%s%.*s:%u%s",
+                        scheme, SLICE_ARGS(name), s->port, what);
 }
 
 /* Returns a check that probes @target, which it takes over. @kind is a part of its ID and name.

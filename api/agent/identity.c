@@ -158,15 +158,6 @@ void identity_advise_endpoint(struct api_req *r,
 
 /* ---- Requests from another host ---- */
 
-void identity_advise_server_node(struct api_req *r)
-{
-    if (ownership_is_cluster_address(r, api_client(r))) {
-        struct advice advice = {.reap_min_ns = 0};
-        advise_host(&advice, handler_node(r));
-        handler_tell_advice(r, &advice);
-    }
-}
-
 struct identity_removal {
     struct slice id;
     struct slice address;

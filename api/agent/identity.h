@@ -25,9 +25,6 @@ void identity_advise_endpoint(struct api_req *r,
                               unsigned n_checks,
                               struct advice *a);
 
-/* Warns a caller on another host that its request for a node applies to this server's node. */
-void identity_advise_server_node(struct api_req *r);
-
 struct identity_removal;
 
 /* Returns a description, in the request's memory, if the caller is a client host and @id on @node

@@ -12,8 +12,8 @@
 
 #include "api/agent/host_maintenance.h"
 #include "api/agent/target.h"
+#include "api/endpoints/client_address.h"
 #include "api/endpoints/common.h"
-#include "api/endpoints/ownership.h"
 #include "base/net/drain_reason.h"
 #include "base/text/json_emit.h"
 #include "registry/catalog/period.h"
@@ -379,12 +379,9 @@ static bool maintenance_select_kind(struct api_req *r, struct target_call *call)
     }
     if (is_known_host) {
         maintenance_reply_target(r, "Host", client, NULL);
-    } else if (ownership_is_cluster_address(r, client)) {
-        api_reply_error(r, 400,
-                        "No instance has your address %.*s, and a request from another host does "
-                        "not change this server's node: select a node with `rollcall maint -node`",
-                        SLICE_ARGS(client));
-    } else if (!api_allowed(r, ACL_NODE, handler_node(r), is_dry_run ? ACL_READ : ACL_WRITE)) {
+    } else if (client_address_refuse_node(r, "Maintenance from a host without instances",
+                                          "Select a node with `rollcall maint -node`") ||
+               !api_allowed(r, ACL_NODE, handler_node(r), is_dry_run ? ACL_READ : ACL_WRITE)) {
         return false;
     } else if (is_dry_run) {
         maintenance_reply_target(r, "Node", handler_node(r), NULL);

@@ -336,11 +336,3 @@ void advise_far_target(struct advice *a,
             show(host_of(s->address)).text);
     }
 }
-
-void advise_host(struct advice *a, struct slice node)
-{
-    say(a,
-        "this request applies to the server \"%s\", not to services that have their own address: "
-        "specify those services by ID",
-        show(node).text);
-}

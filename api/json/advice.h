@@ -55,7 +55,5 @@ void advise_far_target(struct advice *a,
                        const struct reg_check *c,
                        const struct reg_service *s,
                        struct slice node);
-/* What was asked for the caller's host is done for @node, which is another one. */
-void advise_host(struct advice *a, struct slice node);
 
 #endif
