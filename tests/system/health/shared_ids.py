@@ -64,10 +64,7 @@ def check_hosts_with_a_shared_id(servers, reader, subnet):
     put[c]("/v1/agent/maintenance?enable=false")
     assert_healthy(addresses)
 
-    pinned = client(b, servers[-1:])
-    assert "not to services" in pinned("/v1/agent/check/register", {"Name": "disk", "TTL": "1h"})
-    assert_healthy(addresses, "a node check must not affect the instances of other hosts")
-    pinned("/v1/agent/check/deregister/disk")
+    put[b]("/v1/agent/check/register", {"Name": "disk", "TTL": "1h"}, status=400)
     put[b]("/v1/agent/check/register", {"Name": "queue", "ServiceID": "web", "TTL": "1h"})
     assert_healthy([a, c])
     put[b]("/v1/agent/check/pass/queue")

@@ -144,7 +144,7 @@ def test_three_of_five_servers_have_no_route(network, target):
 
 @pytest.mark.long
 def test_instances_that_cannot_move_stay_healthy(network, target):
-    servers = network.cluster(3)
+    servers = network.cluster(3, config={"use_client_address": False})  # for its node check
     wait_for_members(servers)
     owner, address = servers[0], network.add_host()
     first, second = target(address), target(address)
