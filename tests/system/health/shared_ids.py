@@ -71,9 +71,7 @@ def check_hosts_with_a_shared_id(servers, reader, subnet):
     assert_healthy(addresses)
 
     outsider = client(f"{subnet}250", servers[:1])
-    assert "not to services" in outsider("/v1/agent/maintenance?enable=true")
-    assert_healthy(addresses)
-    outsider("/v1/agent/maintenance?enable=false")
+    assert "would apply to the server" in outsider("/v1/agent/maintenance?enable=true", status=400)
     conflict = outsider("/v1/agent/service/deregister/web", status=409)
     assert all(f"web@{address}" in conflict for address in addresses), conflict
     assert_healthy(addresses)
