@@ -8,6 +8,7 @@
 #include "registry/cache/ttl_port.h"
 #include "registry/catalog/connection_watch.h"
 #include "registry/catalog/process_owner.h"
+#include "registry/catalog/shared_id.h"
 #include "registry/client_agent.h"
 #include "registry/feature.h"
 
@@ -279,32 +280,61 @@ static struct slice check_read_owner(const struct hc_check *check)
                : slice_of(NULL, 0);
 }
 
-/* Returns true if another instance than that of @check is healthy and awaits its owner. */
-static bool check_other_owner_is_silent(const struct hc_check *check)
+/* Returns true if a healthy instance on another host than that of @check awaits its owner. Call it
+ * in a read transaction. */
+static bool check_other_host_is_silent(const struct hc_check *check)
 {
+    struct reg_reader *reader = check->hc->reader;
+    struct reg_service own;
+    struct reg_service instance;
     struct hash_cursor cursor = {0};
+    if (!reg_service_find(reader, check->node, check->service_id, &own)) {
+        return false;
+    }
     for (const struct hc_check *other;
          (other = hc_checks_next(&check->hc->checks, &cursor)) != NULL;) {
         if (other->state.owner.silent_since_ns != 0 &&
-            !slice_eq(other->service_id, check->service_id)) {
+            reg_service_find(reader, other->node, other->service_id, &instance) &&
+            !slice_eq(instance.address, own.address)) {
             return true;
         }
     }
     return false;
 }
 
+/* Call it in a read transaction. */
+static unsigned check_count_live_servers(struct reg_reader *reader)
+{
+    struct reg_iter it;
+    struct slice node;
+    struct reg_check health;
+    unsigned count = 0;
+    reg_server_nodes(reader, &it);
+    while (reg_server_nodes_next(&it, &node)) {
+        count += reg_check_find(reader, node, SLICE_LIT("serfHealth"), &health) &&
+                 reg_status_of(health.status) == REG_PASSING;
+    }
+    reg_iter_end(&it);
+    return count;
+}
+
 /* Returns true if the registry may have caused the silence of the owner of @check. A disconnected
- * client agent can refuse valid tokens. A server that has several owners and hears none of them is
- * probably behind a failed load balancer or firewall. */
+ * client agent can refuse valid tokens. The owner may know only a server that is gone. A server
+ * that hears no owner on several hosts is probably behind a failed load balancer or firewall. */
 static bool check_owner_is_cut_off(const struct hc_check *check)
 {
     struct hc *hc = check->hc;
     if (hc->options.client != NULL) {
         return !hc->options.client->status(hc->options.client).connected;
     }
-    return reg_feature_version(hc->options.store) < FEATURE_OWNER_SILENCE ||
-           ((hc->owner_seen_ns == 0 || hc_loop_now() - hc->owner_seen_ns >= OWNERS_SILENT_NS) &&
-            check_other_owner_is_silent(check));
+    reg_read_begin(hc->reader);
+    const bool is_cut_off =
+        reg_feature_version(hc->options.store) < FEATURE_OWNER_SILENCE ||
+        check_count_live_servers(hc->reader) < check->n_live_servers ||
+        ((hc->owner_seen_ns == 0 || hc_loop_now() - hc->owner_seen_ns >= OWNERS_SILENT_NS) &&
+         check_other_host_is_silent(check));
+    reg_read_end(hc->reader);
+    return is_cut_off;
 }
 
 /* Sends a result. A failure that the store has never shown ends without the owner, because the
@@ -325,8 +355,9 @@ static void check_send_result(struct hc_check *check, struct check_event event, 
             has_failed && slice_starts(stored.output, SLICE_LIT(OWNER_UNCONFIRMED_OUTPUT));
         reg_read_end(reader);
         event.needs_owner = is_critical ? has_failed : owner.len > 0;
-        event.is_owner_cut_off =
-            check->state.owner.silent_since_ns != 0 && check_owner_is_cut_off(check);
+        event.is_owner_cut_off = check->state.owner.is_expected &&
+                                 check->state.owner.silent_since_ns != 0 &&
+                                 check_owner_is_cut_off(check);
         if (shows_unconfirmed) { /* a standby process acts on it, so it must not be outdated */
             hc_publisher_expedite(check);
         }
@@ -352,6 +383,9 @@ void hc_check_confirm_owner(struct hc_check *check, struct slice stamp)
 {
     reg_read_begin(check->hc->reader);
     const bool is_owner = stamp.len > 0 && slice_eq(stamp, check_read_owner(check));
+    if (is_owner && check->hc->options.client == NULL) {
+        check->n_live_servers = check_count_live_servers(check->hc->reader);
+    }
     reg_read_end(check->hc->reader);
     if (is_owner) {
         check->hc->owner_seen_ns = hc_loop_now();

@@ -36,7 +36,8 @@ struct hc_check {
 
     /* check.c */
     struct check_state state;
-    struct hc_timer timer; /* fires at the state's deadline */
+    unsigned n_live_servers; /* at the owner's last confirmation */
+    struct hc_timer timer;   /* fires at the state's deadline */
 
     struct hc_publication publication; /* publisher.c */
     struct hc_pool_entry pool_entry;   /* probes/pool.c */

@@ -336,7 +336,7 @@ static bool probes_lack_owner(const struct step *step)
         return context->now_ns >= state->owner.seen_until_ns;
     }
     const uint64_t stalled_ns = context->stalled_ns - state->owner.stalled_ns;
-    return state->owner.silent_since_ns != 0 &&
+    return state->owner.is_expected && state->owner.silent_since_ns != 0 &&
            context->now_ns >= state->owner.silent_since_ns + OWNER_SILENCE_NS + stalled_ns;
 }
 
@@ -345,10 +345,10 @@ static void probes_measure_silence(struct step *step)
 {
     struct check_state *state = step->state;
     const struct check_context *context = step->context;
+    state->owner.is_expected = state->owner.is_expected && !step->event->is_owner_cut_off;
     if (!step->event->needs_owner || state->status == REG_CRITICAL) {
         state->owner.silent_since_ns = 0;
-    } else if (state->owner.silent_since_ns == 0 || step->event->is_owner_cut_off ||
-               context->contact.state != REG_CONTACT_OK ||
+    } else if (state->owner.silent_since_ns == 0 || context->contact.state != REG_CONTACT_OK ||
                context->contact.interrupted_ms * MS_NS > state->owner.silent_since_ns) {
         state->owner.silent_since_ns = context->now_ns;
         state->owner.stalled_ns = context->stalled_ns;
@@ -362,6 +362,7 @@ static void probes_see_owner(struct step *step)
     const uint64_t valid_ns = state->owner.is_awaited ? OWNER_TRUSTED_NS : OWNER_SEEN_NS;
     state->owner.seen_until_ns = MAX(state->owner.seen_until_ns, step->context->now_ns + valid_ns);
     state->owner.silent_since_ns = 0;
+    state->owner.is_expected = true;
     if (state->owner.is_awaited) {
         state->owner.is_awaited = false;
         countdown_stop(state);
@@ -626,6 +627,7 @@ static void step_start(struct step *step)
     state->owner.is_awaited = state->owner.is_awaited && definition->type == CHECK_TYPE_PROBE;
     if (event->kind == CHECK_CREATED && event->start.basis == CHECK_BASIS_INITIAL) {
         state->owner.seen_until_ns = step->context->now_ns + OWNER_TRUSTED_NS;
+        state->owner.is_expected = true;
     }
     state->definition = *definition;
     state->probe.threshold = event->start.threshold;

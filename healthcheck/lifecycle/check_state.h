@@ -147,6 +147,9 @@ struct check_state {
     struct {
         uint64_t seen_until_ns; /* a result before this time may end the critical status */
         bool is_awaited;        /* the last result was a success, which could not do that */
+        /* It has confirmed here, and no fault of the registry has followed. Otherwise its silence
+         * means nothing: it may know only a server that has failed. */
+        bool is_expected;
         /* The first result without a later confirmation, of a check that is not critical; or 0. */
         uint64_t silent_since_ns;
         uint64_t stalled_ns; /* the sum of the context at that time */

@@ -246,7 +246,15 @@ def test_silence_fails_a_check_unless_the_registry_may_cause_it(
 ):
     servers, unreachable, stopped = cluster(), server(), server()
     offline = client_agent(stopped)
-    kept = [instance(unreachable, unreachable, name) for name in ("cut-off", "cut-off-too")]
+    kept = [
+        instance(unreachable, unreachable, "cut-off"),
+        instance(unreachable, unreachable, "cut-off-too", ADDRESS),
+    ]
+    reduced = cluster()
+    kept.append(instance(reduced.leader(), reduced.leader(), "knows-one-server", ADDRESS))
+    only_server = reduced.followers()[0]
+    kept[-1].read(reduced.leader())
+    only_server.kill()
     kept.append(instance(offline, stopped, "offline"))
     kept[-1].check = lambda: offline.get("/v1/agent/checks")["service:offline"]
     stopped.kill()

@@ -496,7 +496,7 @@ static void a_healthy_check_fails_after_a_minute_without_its_owner(void **unused
 {
     (void)unused;
     start(start_event(CHECK_RESUMED, CHECK_TYPE_PROBE, REG_PASSING));
-    assert_int_equal(probe_owned(55, false), REG_PASSING);
+    assert_int_equal(probe_owned(600, false), REG_PASSING); /* it has never confirmed here */
     send(CHECK_OWNER_SEEN, REG_PASSING);
     assert_int_equal(probe_owned(55, false), REG_PASSING);
     assert_int_equal(probe_owned(5, false), REG_CRITICAL);
@@ -511,6 +511,7 @@ static void an_outage_of_the_registry_is_no_silence_of_the_owner(void **unused)
     enum { CUT_OFF, NO_LEADER, ENDED_ELECTION, STALL, OUTAGES };
     for (int outage = 0; outage < OUTAGES; outage++) {
         start(start_event(CHECK_RESUMED, CHECK_TYPE_PROBE, REG_PASSING));
+        send(CHECK_OWNER_SEEN, REG_PASSING);
         probe_owned(5, false);
         if (outage == CUT_OFF || outage == NO_LEADER) {
             context.contact.state = outage == NO_LEADER ? REG_CONTACT_LOST : REG_CONTACT_OK;
@@ -522,7 +523,7 @@ static void an_outage_of_the_registry_is_no_silence_of_the_owner(void **unused)
             context.contact.interrupted_ms = outage == STALL ? 0 : context.now_ns / (SECOND / 1000);
         }
         assert_int_equal(probe_owned(50, false), REG_PASSING);
-        assert_int_equal(probe_owned(10, false), REG_CRITICAL);
+        assert_int_equal(probe_owned(10, false), outage == CUT_OFF ? REG_PASSING : REG_CRITICAL);
     }
 }
 
