@@ -1,7 +1,7 @@
 /* Each second the leader passes through the table of shared IDs, and handles the entries that are
  * due in batches:
  *
- *     probe the entries -> step the timers -> probe a successor of each stale entry -> remove
+ *     probe the entries -> probe a successor of each silent entry -> step the timers -> remove
  *
  * A removal names the index at which its batch began, so any later registration, heartbeat or
  * maintenance of the entry cancels it. */
@@ -166,15 +166,14 @@ static void remove_stale_entry(struct stale_entries *s,
     buf_fini(&command);
 }
 
-/* Returns true if the entry at @position is stale after @result. An entry that lookups omit does no
- * harm, so it stays as long as the node of a failed client agent. */
-static bool step_timers(struct stale_entries *s, size_t position, const struct liveness *result)
+/* Returns true if the entry at @position is stale. @is_silent means that its successor responds and
+ * it does not. Lookups omit a critical entry, so it stays as long as a failed agent's node. */
+static bool step_timers(struct stale_entries *s, size_t position, bool is_silent, bool is_critical)
 {
     const uint64_t timeout_ms = s->options.reconnect_timeout_ms;
-    return shared_timers_step(
-        &s->table.entries[position].timers, result->state == LIVENESS_SILENT && !result->exempt,
-        result->is_critical ? timeout_ms : MIN(timeout_ms, (uint64_t)LISTED_GRACE_MS),
-        clock_mono_ms());
+    return shared_timers_step(&s->table.entries[position].timers, is_silent,
+                              is_critical ? timeout_ms : MIN(timeout_ms, (uint64_t)LISTED_GRACE_MS),
+                              clock_mono_ms());
 }
 
 static void run_batch(struct stale_entries *s)
@@ -183,15 +182,13 @@ static void run_batch(struct stale_entries *s)
     struct batch *successors = &s->successors;
     const uint64_t decided_index = reg_published_index(s->options.store);
     size_t slots[BATCH_MAX] = {0};
-    bool is_stale[BATCH_MAX] = {false};
     struct leader_proposer leader;
     leader_proposer_init(&leader, s->options.proposer, s->term);
     probe_batch(s, candidates, true);
     note_failures(s, candidates);
     successors->count = 0;
     for (size_t i = 0; i < candidates->count; i++) {
-        is_stale[i] = step_timers(s, candidates->positions[i], &candidates->results[i]);
-        if (is_stale[i]) {
+        if (candidates->results[i].state == LIVENESS_SILENT) {
             slots[i] =
                 batch_add(successors, shared_ids_successor(&s->table, candidates->positions[i]));
         }
@@ -199,7 +196,10 @@ static void run_batch(struct stale_entries *s)
     probe_batch(s, successors, false);
     note_failures(s, successors);
     for (size_t i = 0; i < candidates->count && may_decide(s); i++) {
-        if (is_stale[i] && successors->results[slots[i]].state == LIVENESS_RESPONDS) {
+        const struct liveness *result = &candidates->results[i];
+        const bool is_silent = result->state == LIVENESS_SILENT && !result->exempt &&
+                               successors->results[slots[i]].state == LIVENESS_RESPONDS;
+        if (step_timers(s, candidates->positions[i], is_silent, result->is_critical)) {
             remove_stale_entry(s, &leader, candidates->positions[i],
                                successors->positions[slots[i]], decided_index);
         }
