@@ -15,7 +15,11 @@
 #include "cli/run/run_log.h"
 #include "cli/run/run_process.h"
 
-enum { LISTENERS_MAX = 256 }; /* sockets on one port; further ones are ignored */
+enum {
+    LISTENERS_MAX = 256, /* sockets on one port; further ones are ignored */
+    SEARCHES_MAX = 3,    /* that find no holder, before the listener counts as the program's */
+    FD_PATH_SIZE = 48
+};
 
 struct listeners {
     unsigned long long inodes[LISTENERS_MAX];
@@ -26,6 +30,7 @@ struct listeners {
 struct holder_search {
     struct listeners listeners;
     unsigned long long found; /* the inode, or 0 */
+    char path[FD_PATH_SIZE];  /* of the descriptor that was found */
     bool is_incomplete;       /* /proc hides the descriptors of a process */
 };
 
@@ -33,6 +38,8 @@ static struct {
     uint16_t port;
     struct listeners before; /* the program's start */
     unsigned long long own;  /* the last listener that the program was seen to hold, or 0 */
+    char own_path[FD_PATH_SIZE];
+    unsigned n_failed_searches;
     bool is_foreign;
 } watch;
 
@@ -140,6 +147,7 @@ static bool run_search_process(void *arg, pid_t pid, bool is_zombie)
             search->is_incomplete |= errno == EACCES;
         } else if (S_ISSOCK(file.st_mode) && run_listeners_have(&search->listeners, file.st_ino)) {
             search->found = file.st_ino;
+            (void)snprintf(search->path, sizeof search->path, "%s/%.12s", path, entry->d_name);
         }
     }
     (void)closedir(dir); /* only read from */
@@ -165,6 +173,13 @@ static bool run_port_has_other_holder(const char *address)
 {
     struct holder_search search = {.found = 0};
     struct process_tree descendants = {.program = getpid(), .spans_sessions = true};
+    struct stat own;
+    struct ip ip;
+    /* The kernel needs milliseconds to list the sockets, so the usual cases avoid that. */
+    if (watch.own != 0 ? stat(watch.own_path, &own) == 0 && own.st_ino == watch.own
+                       : watch.before.count == 0 && watch.n_failed_searches >= SEARCHES_MAX) {
+        return false;
+    }
     run_listeners_read(&search.listeners, address, watch.port);
     if (search.listeners.count == 0 || run_listeners_have(&search.listeners, watch.own)) {
         return false;
@@ -174,15 +189,17 @@ static bool run_port_has_other_holder(const char *address)
     }
     if (search.found != 0) {
         watch.own = search.found;
+        memcpy(watch.own_path, search.path, sizeof watch.own_path);
         return false;
     }
+    watch.n_failed_searches += watch.n_failed_searches < SEARCHES_MAX;
     bool are_older = true;
     for (size_t i = 0; i < search.listeners.count; i++) {
         are_older = are_older && run_listeners_have(&watch.before, search.listeners.inodes[i]);
     }
     /* The last test fails for an address of another host, as behind NAT. */
     return (are_older || (watch.own != 0 && !search.is_incomplete)) &&
-           run_port_is_in_use(address, watch.port);
+           (!ip_parse(slice_str(address), &ip) || ip_is_loopback(ip) || ip_is_own(ip, true));
 }
 
 bool run_port_is_foreign(const char *address)
