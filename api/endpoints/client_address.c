@@ -285,7 +285,8 @@ static void rewrite_local_target(struct api_req *r,
     if (!define_check_target(check, &target) || reg_same_ip(target.host, s->address)) {
         return;
     }
-    const bool is_own_name = is_short_name(target.host) &&
+    /* A client that sets its Address may mean the name, as for a virtual host. */
+    const bool is_own_name = client_address_replaces_node(r, s) && is_short_name(target.host) &&
                              (slice_ieq(target.host, sole_host) || is_deployment_pod(target.host) ||
                               id_names_host(s, target.host));
     if (!is_own_name && !means_this_machine(target.host)) {

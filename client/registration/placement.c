@@ -70,7 +70,7 @@ const char *placement_node_query(const struct placement *p)
     return p->n_queries < N_NODE_QUERIES ? node_queries[p->n_queries] : NULL;
 }
 
-void placement_on_node(struct placement *p, const struct answer *response)
+void placement_on_node(struct placement *p, const struct answer *response, bool is_supervised)
 {
     const struct buf *body = &response->http.body;
     json_t *root =
@@ -83,7 +83,7 @@ void placement_on_node(struct placement *p, const struct answer *response)
     p->n_queries = node.len > 0 ? N_NODE_QUERIES : p->n_queries + 1;
     if (node.len > 0 && ip_is_own(node, true)) {
         (void)ip_format(node, p->node_address); /* it returns its argument */
-    } else if (node.len > 0 && is_server) {
+    } else if (node.len > 0 && is_server && is_supervised) {
         placement_route_to(node, p->own_address); /* a local proxy leads to a remote server */
     } else if (json_is_string(root) &&
                ip_parse(host_port_split(slice_str(json_string_value(root)), &port), &leader)) {

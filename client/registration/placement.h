@@ -41,8 +41,9 @@ bool placement_binds(const struct placement *p, uint64_t server, const char *add
 /* Returns the path of a request that can reveal the node's address, or NULL if none is left. */
 const char *placement_node_query(const struct placement *p);
 
-/* Processes the response to that request, whatever its status. */
-void placement_on_node(struct placement *p, const struct answer *response);
+/* Processes the response to that request, whatever its status. Only a supervised program gets an
+ * address of its own if the agent turns out to be a remote server. */
+void placement_on_node(struct placement *p, const struct answer *response, bool is_supervised);
 
 /* Returns true if @address is neither empty nor an IP address of this host. */
 bool placement_is_elsewhere(const char *address);

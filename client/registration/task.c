@@ -271,7 +271,7 @@ static bool registration_answered(struct task *t, const struct answer *a, uint64
     }
     event.has_own_address = address[0] != '\0';
     if (request == SEND_FIND_NODE) {
-        placement_on_node(&r->placement, a);
+        placement_on_node(&r->placement, a, r->policy.is_supervised);
     }
     event.binds = request == SEND_REGISTER && r->policy.is_supervised &&
                   placement_binds(&r->placement, event.server, address);
