@@ -61,7 +61,10 @@ static void say(struct advice *a, const char *fmt, ...)
 static void judge_address(struct advice *a, const char *field, struct slice address)
 {
     const bool is_url = address.len > 0 && memmem(address.p, address.len, "://", 3) != NULL;
-    if (address.len > 0 && !host_is_valid(is_url ? host_of(address) : address)) {
+    if (!is_url && host_of(address).len < address.len) {
+        say(a, "%s \"%s\" is more than a host: many clients append the Port to it, so use \"%s\"",
+            field, show(address).text, show(host_of(address)).text);
+    } else if (address.len > 0 && !host_is_valid(host_of(address))) {
         say(a, "%s \"%s\" is not a valid IP address or host name: use a value such as \"10.0.0.5\"",
             field, show(address).text);
     }

@@ -2,6 +2,7 @@
  * same text: name, address, weights, meta, checks, scripts, tagged addresses. */
 
 #include "api/json/registration_parts.h"
+#include "base/net/host.h"
 #include "base/net/ip.h"
 #include "registry/command.h"
 
@@ -11,7 +12,7 @@ enum { META_KEY_MAX = 128, META_VALUE_MAX = 512 };
 
 bool define_address_is_any(struct slice address)
 {
-    return slice_is(address, "0.0.0.0") || slice_is(address, "::") || slice_is(address, "[::]");
+    return slice_is(host_of(address), "0.0.0.0") || slice_is(host_of(address), "::");
 }
 
 int define_address_family(struct slice address)
