@@ -60,7 +60,10 @@ struct host_usage host_maintenance_usage(struct api_req *r, struct slice address
     return scan.usage;
 }
 
-bool host_maintenance_allowed(struct api_req *r, struct slice address, struct host_usage usage)
+bool host_maintenance_allowed(struct api_req *r,
+                              struct slice address,
+                              struct host_usage usage,
+                              bool enable)
 {
     const bool by_services = !acl_may(r->acl, ACL_NODE, address, ACL_WRITE) &&
                              reg_same_ip(address, api_client(r)) && usage.has_service;
@@ -68,7 +71,7 @@ bool host_maintenance_allowed(struct api_req *r, struct slice address, struct ho
                     : !api_allowed(r, ACL_NODE, address, ACL_WRITE)) {
         return false;
     }
-    if (usage.n_all > REG_HOST_INSTANCES_MAX) {
+    if (enable && usage.n_all > REG_HOST_INSTANCES_MAX) {
         api_reply_error(r, 400,
                         "More than %d instances have the address %.*s: specify each by its ID",
                         REG_HOST_INSTANCES_MAX, SLICE_ARGS(address));

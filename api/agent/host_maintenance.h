@@ -20,6 +20,9 @@ struct host_usage host_maintenance_usage(struct api_req *r, struct slice address
 /* Returns true if the request may change the maintenance of @address, and otherwise responds. It
  * needs node:write for the address. A request from that address may have service:write for each of
  * the host's services instead. */
-bool host_maintenance_allowed(struct api_req *r, struct slice address, struct host_usage usage);
+bool host_maintenance_allowed(struct api_req *r,
+                              struct slice address,
+                              struct host_usage usage,
+                              bool enable);
 
 #endif

@@ -331,7 +331,7 @@ static bool maintenance_begin_host(struct api_req *r,
 {
     struct maintenance *maintenance = call->state;
     struct buf *text = api_buf(r);
-    if (!host_maintenance_allowed(r, api_client(r), usage)) {
+    if (!host_maintenance_allowed(r, api_client(r), usage, maintenance->enable)) {
         return false;
     }
     if (reg_reader_feature_version(r->reader) < FEATURE_SAVED_CHECKS) {

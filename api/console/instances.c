@@ -11,6 +11,7 @@
 #include "base/net/host.h"
 #include "base/text/moment.h"
 #include "registry/catalog/owned.h"
+#include "registry/catalog/saved_checks.h"
 #include "registry/history/changelog.h"
 #include "registry/zones/zone.h"
 
@@ -242,6 +243,9 @@ static void instances_write(struct api_req *r, const void *data, struct json *j)
     location_address(address, &s, &node);
     json_emit(j, "{ID:?,Service:?,Node:?,Address:?,Zone:?", J(s.id), J(s.name), J(s.node),
               J(buf_slice(address)), J(zone_of_instance(&s, &node)));
+    if (reg_scope_of(&s).is_host) {
+        json_put_str(j, "Host", reg_scope_of(&s).name);
+    }
     json_emit(j, "Tags:?,Weight:?,State:?,Since:?,Why:?,History:", J_STRINGS(s.tags),
               J(s.weight_passing), J(reg_state_name(condition.state)),
               J_TIME_MS(reg_condition_since(r->reader, &condition)), J(condition.why));

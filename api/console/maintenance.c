@@ -5,8 +5,9 @@
  * three parts find it for a client that sends only the X-Rollcall-Undo-Index, or only the same IDs
  * and Node again.
  *
- * Two periods have fixed IDs, and are shared by their callers: "agent" is that of the agent API,
- * and "maint" that of `rollcall maint`. maintenance_scope.c has the requests without Service.
+ * Some periods have fixed IDs, and are shared by their callers: "agent" is that of the agent API,
+ * and "maint" and "service" are those of `rollcall maint` without and with -all.
+ * maintenance_scope.c has the requests without Service.
  *
  * On the node of a client agent a new check belongs to the catalog, because the agent removes agent
  * checks that it does not know. */
@@ -38,6 +39,11 @@ enum {
     RESUME_CHANGES_MAX = 256,                 /* that an undo examines for each check ID */
     INSTANCE_IDS = REG_MAINTENANCE_SLOTS + 1, /* the slots, and the maintenance of its host */
 };
+
+static bool is_period_of_command(const struct bulk *bulk)
+{
+    return slice_is(bulk->in.period, "maint") || slice_is(bulk->in.period, "service");
+}
 
 static bool matches_period(const struct bulk *bulk, const struct reg_check *check)
 {
@@ -107,7 +113,7 @@ static bool plan_enable(struct api_req *r, const struct reg_service *s, bool vis
         rand_bytes(&random, sizeof random);
         bulk->started_period = slice_str(handler_printf(
             r, "%" PRIu64 "%s%s-%08" PRIx32, bulk->index, bulk->selection, bulk->caller, random));
-    } else if (slice_is(bulk->in.period, "maint")) {
+    } else if (is_period_of_command(bulk)) {
         bulk->started_period = bulk->in.period;
     }
     if (bulk->in.period.len > 0 && has_shared_period(r, s)) {
@@ -515,7 +521,8 @@ static bool parse_duration(struct api_req *r)
     }
     if (duration_parse(bulk->in.duration, &duration_ns) != 0 || duration_ns <= 0 ||
         __builtin_add_overflow(bulk->now.wall_ns, duration_ns, &bulk->until_ns)) {
-        api_reply_error(r, 400, "Invalid Duration: must be a positive duration such as 30m");
+        api_reply_error(r, 400,
+                        "Invalid Duration: must be a positive duration in s, m or h, such as 30m");
         return false;
     }
     return true;
@@ -536,6 +543,12 @@ static void change_maintenance(struct api_req *r)
     if (in->service.len == 0) {
         maintenance_scope_change(r);
     } else if (in->enable) {
+        if (is_period_of_command(bulk) &&
+            reg_reader_feature_version(r->reader) < FEATURE_SAVED_CHECKS) {
+            api_set_header(r, "X-Definition-Warnings",
+                           SLICE_LIT("until the upgrade is finalized, this period ends if the "
+                                     "program deregisters"));
+        }
         bulk_plan_each(r, in->undo ? plan_resume : plan_enable);
         bulk_apply(r, "Entered maintenance mode");
     } else {
@@ -582,7 +595,7 @@ void maintenance_put(struct api_req *r)
     const bool starts_named =
         !is_for_node && bulk->in.period.len > 0 && bulk->in.enable && !bulk->in.undo;
     const bool is_agent_period = slice_is(bulk->in.period, "agent");
-    if (starts_named && !is_agent_period && !slice_is(bulk->in.period, "maint")) {
+    if (starts_named && !is_agent_period && !is_period_of_command(bulk)) {
         api_reply_error(r, 400, "Invalid Period: omit it, because the server names a new period");
     } else if (starts_named && is_agent_period && bulk->until_ns != 0) {
         api_reply_error(r, 400, "Invalid %s: the period \"agent\" has no end time",

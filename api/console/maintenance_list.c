@@ -38,33 +38,28 @@ static bool listing_selects(const struct period_listing *listing,
            (wanted.len == 0 || slice_eq(wanted, shared_id_plain(check->service_id, period->host)));
 }
 
-/* Returns false if the list is full. A token that cannot read an instance's node gets its periods
- * without the node's name, because it may be allowed to end them. */
+/* Returns false if the list is full. A host needs the permission of a node with its address. */
 static bool listing_add(struct period_listing *listing, const struct listed_period *period)
 {
     const struct reg_check *check = &period->check;
     const struct acl *acl = listing->r->acl;
-    const bool reads_node =
-        acl_may(acl, ACL_NODE, check->node.len > 0 ? check->node : period->host, ACL_READ);
     if (!reg_is_maintenance(check) || !listing_selects(listing, period) ||
         (!period->is_registered && reg_maintenance_has_expired(check, listing->now))) {
         return true;
     }
-    if (check->service_id.len > 0 ? !acl_may(acl, ACL_SERVICE, check->service_name, ACL_READ)
-                                  : !reads_node) {
+    if (!acl_may(acl, ACL_NODE, check->node.len > 0 ? check->node : period->host, ACL_READ) ||
+        (check->service_id.len > 0 && !acl_may(acl, ACL_SERVICE, check->service_name, ACL_READ))) {
         listing->is_filtered = true;
         return true;
     }
     if (++listing->count > LISTED_PERIODS_MAX) {
         return false;
     }
-    const struct slice hidden = SLICE_LIT("");
     json_emit(&listing->json,
               "{Node:?,Host:?,Service:?,ID:?,Period:?,Reason:?,Until:?,Registered:?}",
-              J(reads_node ? check->node : hidden), J(reads_node ? period->host : hidden),
-              J(check->service_name), J(check->service_id), J(reg_maintenance_selector(check)),
-              J(check->notes), J_TIME_MS(reg_maintenance_until(check) / 1000000),
-              J_BOOL(period->is_registered));
+              J(check->node), J(period->host), J(check->service_name), J(check->service_id),
+              J(reg_maintenance_selector(check)), J(check->notes),
+              J_TIME_MS(reg_maintenance_until(check) / 1000000), J_BOOL(period->is_registered));
     return true;
 }
 
@@ -122,6 +117,9 @@ static void listing_write(struct api_req *r, struct buf *out)
     (void)reg_read_as(r->reader, caller); /* it returns NULL */
     if (listing.is_filtered) {
         reg_read_hide(r->reader);
+    }
+    if (listing.is_filtered && r->who->anonymous) { /* api_reply_render() covers other tokens */
+        api_set_header(r, "X-Consul-Results-Filtered-By-Acls", SLICE_LIT("true"));
     }
 }
 

@@ -141,7 +141,7 @@ static bool host_plan(struct api_req *r)
     char text[IP_TEXT_SIZE];
     bulk->in.host = slice_str(handler_printf(r, "%s", ip_format(ip_unmap(ip), text)));
     const struct host_usage usage = host_maintenance_usage(r, bulk->in.host);
-    if (!host_maintenance_allowed(r, bulk->in.host, usage)) {
+    if (!host_maintenance_allowed(r, bulk->in.host, usage, bulk->in.enable)) {
         return false;
     }
     if (reg_reader_feature_version(r->reader) < FEATURE_SAVED_CHECKS) {
@@ -154,8 +154,18 @@ static bool host_plan(struct api_req *r)
                              "is selected by its name, with -node or Node",
                              SLICE_ARGS(bulk->in.host));
     }
+    struct reg_iter it;
+    struct reg_node node;
+    ip = ip_unmap(ip);
     reg_read_begin(r->reader);
     bulk->index = reg_read_index(r->reader);
+    reg_nodes_at(r->reader, &it, ip.bytes, ip.len);
+    if (bulk->in.enable && (reg_nodes_next(&it, &node) || usage.n_all > usage.n_instances)) {
+        api_set_header(r, "X-Definition-Warnings",
+                       SLICE_LIT("a node or its instances have this address too, and stay in "
+                                 "lookups: enable maintenance for that node"));
+    }
+    reg_iter_end(&it);
     reg_read_end(r->reader);
     bulk_plan_period(bulk, &(struct reg_period){.verb = bulk->in.enable ? REG_PERIOD_START_HOST
                                                                         : REG_PERIOD_END_HOST,

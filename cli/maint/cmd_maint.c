@@ -1,7 +1,8 @@
 /* maint: starts, ends and lists the maintenance of instances, nodes and hosts.
  *
  * The command's period for an instance is "maint" of /v1/x/maintenance, which outlives a restart of
- * the program. Without the servers, and under the name consul, it uses the agent API's period. */
+ * the program. With -all it is "service", so that a deployment does not end the maintenance of one
+ * instance. Without the servers, and under the name consul, it uses the agent API's period. */
 #include <string.h>
 
 #include "base/escape.h"
@@ -104,19 +105,27 @@ static int maint_report(struct cli_call *call, const struct maint_target *target
     return status;
 }
 
-static void maint_warn_of_failed_node(struct cli_call *call, const struct maint_target *target)
+/* Warns if the node of @target is unreachable, or keeps an instance in maintenance. */
+static void maint_warn_of_node(struct cli_call *call, const struct maint_target *target)
 {
-    if (target->is_local || target->node[0] == '\0' || target->host[0] != '\0') {
+    const struct maint_values *v = call->values;
+    if (target->node[0] == '\0' || target->host[0] != '\0') {
         return;
     }
     struct cli_request *q = cli_get(call, "/v1/health/node/%s", target->node);
     q->is_auxiliary = true;
-    cli_param(q, "filter", "CheckID == serfHealth and Status == critical");
-    if (cli_try(q) && json_array_size(q->json) > 0) {
-        (void)cli_error(
-            "Warning: the node is unreachable. The change is saved, and its agent receives it when "
-            "it reconnects. If the host still runs, repeat the command there without -node to "
-            "change its own lookups.");
+    cli_param(q, "filter", "ServiceID == \"\" and Status == critical");
+    (void)cli_try(q); /* the change itself has succeeded */
+    for (size_t i = 0; i < json_array_size(q->json); i++) {
+        const char *id = object_str(json_array_get(q->json, i), "CheckID");
+        if (strcmp(id, "serfHealth") == 0 && !target->is_local) {
+            (void)cli_error(
+                "Warning: the node is unreachable. The change is saved, and its agent receives it "
+                "when it reconnects. If the host still runs, repeat the command there without "
+                "-node to change its own lookups.");
+        } else if (strcmp(id, "_node_maintenance") == 0 && v->disable && v->service != NULL) {
+            (void)cli_error("Warning: the instance's node is still in maintenance");
+        }
     }
 }
 
@@ -216,24 +225,24 @@ static const json_t *maint_find_period(const json_t *periods, const char *name)
 static int maint_start(struct cli_call *call, const struct maint_target *target)
 {
     const struct maint_values *v = call->values;
-    const bool is_instance = v->service != NULL;
-    if (!maint_put(call, target, is_instance ? "maint" : "agent")) {
+    const char *name = v->service == NULL ? "node" : v->all ? "service" : "maint";
+    if (!maint_put(call, target, v->service != NULL ? name : "agent")) {
         return 1;
     }
-    maint_warn_of_failed_node(call, target);
+    maint_warn_of_node(call, target);
     const int status = maint_report(call, target);
-    const json_t *period = v->duration == NULL ? NULL
-                                               : maint_find_period(maint_periods_of(call, target),
-                                                                   is_instance ? "maint" : "node");
+    const json_t *period =
+        v->duration != NULL ? maint_find_period(maint_periods_of(call, target, NULL), name) : NULL;
     if (period != NULL && object_str(period, "Until")[0] == '\0') {
         (void)cli_error("Warning: it does not end, because it was already enabled without an end");
-    } else if (period != NULL && !v->all) {
+    } else if (period != NULL) {
         escape_line(&call->out, "It ends at %s", object_str(period, "Until"));
     }
     return status != 0 ? status : cli_flush(call);
 }
 
-/* Returns the ID that all of the @periods have, unless it is a shared one. Otherwise returns NULL.
+/* Returns the ID that all of the @periods have, if it is from the console or -all. Otherwise
+ * returns NULL.
  */
 static const char *maint_only_other_period(const json_t *periods)
 {
@@ -243,7 +252,8 @@ static const char *maint_only_other_period(const json_t *periods)
             return NULL;
         }
     }
-    return strchr(name, '-') != NULL ? name : NULL; /* only generated IDs have a hyphen */
+    const bool is_generated = strchr(name, '-') != NULL;
+    return is_generated || strcmp(name, "service") == 0 ? name : NULL;
 }
 
 /* Ends those of the @periods of an instance or service that the flags select. Returns false after
@@ -251,24 +261,25 @@ static const char *maint_only_other_period(const json_t *periods)
 static bool maint_end_selected(struct cli_call *call,
                                const struct maint_target *target,
                                const json_t *periods,
+                               bool is_filtered,
                                bool *has_ended)
 {
     const struct maint_values *v = call->values;
-    const char *selected = v->period != NULL ? v->period : maint_only_other_period(periods);
+    const char *selected = v->period != NULL ? v->period
+                           : v->all          ? "service"
+                                             : maint_only_other_period(periods);
     const char *const names[] = {selected != NULL ? selected : "maint",
                                  selected != NULL ? NULL : "agent"};
-    if (json_array_size(periods) == 0) {
-        return maint_put(call, target, names[0]); /* it verifies the target and the permission */
-    }
+    /* A request for no period still verifies the target and the permission. */
+    const bool sends_all = is_filtered || json_array_size(periods) == 0;
     for (size_t i = 0; i < 2 && names[i] != NULL; i++) {
-        if (maint_find_period(periods, names[i]) != NULL) {
-            if (!maint_put(call, target, names[i])) {
-                return false;
-            }
-            *has_ended = true;
+        const bool exists = maint_find_period(periods, names[i]) != NULL;
+        if ((exists || sends_all) && !maint_put(call, target, names[i])) {
+            return false;
         }
+        *has_ended |= exists;
     }
-    if (selected != NULL && v->period == NULL) {
+    if (selected != NULL && v->period == NULL && strcmp(selected, "service") != 0) {
         (void)cli_error(
             "Warning: this ends a maintenance period that was started in the console or with "
             "/v1/x/maintenance");
@@ -279,14 +290,15 @@ static bool maint_end_selected(struct cli_call *call,
 static int maint_end(struct cli_call *call, const struct maint_target *target)
 {
     const struct maint_values *v = call->values;
-    const json_t *before = maint_periods_of(call, target);
-    bool has_ended = v->service == NULL && json_array_size(before) > 0;
+    bool is_filtered = false;
+    const json_t *before = maint_periods_of(call, target, &is_filtered);
+    bool has_ended = is_filtered || (v->service == NULL && json_array_size(before) > 0);
     if (before == NULL ||
         (v->service == NULL ? !maint_put(call, target, "agent")
-                            : !maint_end_selected(call, target, before, &has_ended))) {
+                            : !maint_end_selected(call, target, before, is_filtered, &has_ended))) {
         return 1;
     }
-    const json_t *after = maint_periods_of(call, target);
+    const json_t *after = maint_periods_of(call, target, &is_filtered);
     if (after == NULL) {
         return 1;
     }
@@ -302,10 +314,12 @@ static int maint_end(struct cli_call *call, const struct maint_target *target)
             "Warning: the instance stays in maintenance, because it has another period. To end "
             "it, run:\n%s",
             maint_describe_remaining(call, after));
+    } else if (is_filtered && v->service != NULL) {
+        (void)cli_error("Warning: another period may remain, which the token cannot read");
     } else if (!has_ended) {
         (void)cli_error("Warning: maintenance mode was not enabled");
     }
-    maint_warn_of_failed_node(call, target);
+    maint_warn_of_node(call, target);
     return maint_report(call, target);
 }
 
@@ -351,14 +365,16 @@ const struct cli_command cli_maint = {
         "command changes the one on this host. Without such an instance, it lists the candidates "
         "and fails; select one with -node or -host.\n\n"
         "An instance returns when its last maintenance period ends. -disable ends the periods of "
-        "this command and of the agent API or, without those, an only period from the console. It "
+        "this command and of the agent API or, without those, an only period from -all or the "
+        "console. "
+        "-disable -all ends only the period of -enable -all. It "
         "prints the commands that end any remaining ones.\n\n"
         "The token needs node:write for a node or another host, and service:write for an instance. "
         "To find an instance on another node, it also needs node:read.",
     .example =
         "rollcall maint -enable -service=web-1 -reason=\"Kernel upgrade\"\n"
         "rollcall maint -disable -service=web-1\n"
-        "rollcall maint -enable -host=10.0.1.8 -duration=2h",
+        "rollcall maint -enable -service=web -all -duration=2h",
     .flags = maint_flags,
     .values_size = sizeof(struct maint_values),
     .api = CLI_AGENT_API,

@@ -34,7 +34,9 @@ const char *maint_failure(struct cli_call *call);
 /* Prints all periods, and returns the exit status. */
 int maint_list(struct cli_call *call);
 /* Returns the periods of @target as an array that the call owns, or NULL after printing an error.
- */
-json_t *maint_periods_of(struct cli_call *call, const struct maint_target *target);
+ * Sets the optional @is_filtered if the token cannot read some. */
+json_t *maint_periods_of(struct cli_call *call,
+                         const struct maint_target *target,
+                         bool *is_filtered);
 
 #endif

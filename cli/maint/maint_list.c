@@ -54,10 +54,10 @@ static void add_agent_periods(struct cli_call *call, const json_t *listed)
     {
         const json_t *definition = json_object_get(check, "Definition");
         const char *service_id = object_str(check, "ServiceID");
-        bool is_listed = listed != NULL && service_id[0] != '\0';
+        bool is_listed = false;
         for (size_t i = 0; !is_listed && i < json_array_size(listed); i++) {
             const json_t *period = json_array_get(listed, i);
-            is_listed = object_str(period, "ID")[0] == '\0' &&
+            is_listed = strcmp(object_str(period, "ID"), service_id) == 0 &&
                         strcmp(object_str(period, "Node"), object_str(check, "Node")) == 0;
         }
         if (!is_listed && strcmp(object_str(check, "Type"), "maintenance") == 0) {
@@ -101,7 +101,9 @@ int maint_list(struct cli_call *call)
     return status;
 }
 
-json_t *maint_periods_of(struct cli_call *call, const struct maint_target *target)
+json_t *maint_periods_of(struct cli_call *call,
+                         const struct maint_target *target,
+                         bool *is_filtered)
 {
     struct cli_request *q = cli_get(call, "/v1/x/maintenance");
     q->is_auxiliary = true;
@@ -111,6 +113,9 @@ json_t *maint_periods_of(struct cli_call *call, const struct maint_target *targe
     cli_param(q, "id", target->id);
     if (!cli_send(q, "%s", maint_failure(call))) {
         return NULL;
+    }
+    if (is_filtered != NULL) {
+        *is_filtered = q->response.rights.filtered[0] != '\0';
     }
     const json_t *all = json_object_get(q->json, "Periods");
     json_t *selected = cli_own(call, json_array());

@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "base/escape.h"
-#include "base/net/host.h"
 #include "base/text/shell.h"
 
 enum { INSTANCES_SHOWN = 20, INSTANCES_READ = 1000 };
@@ -101,7 +100,7 @@ static bool target_add_absent(struct cli_call *call, json_t *candidates)
 {
     const struct maint_values *v = call->values;
     const struct maint_target filter = {or_empty(v->node), or_empty(v->host), "", .id = v->service};
-    const json_t *periods = maint_periods_of(call, &filter);
+    const json_t *periods = maint_periods_of(call, &filter, NULL);
     for (size_t i = 0; i < json_array_size(periods); i++) {
         json_t *period = json_array_get(periods, i);
         if (json_is_false(json_object_get(period, "Registered")) &&
@@ -198,7 +197,7 @@ static bool target_select_remote(struct cli_call *call,
     const long long unread = object_int(found->json, "Total") - (long long)json_array_size(rows);
     for (size_t i = 0; i < json_array_size(rows); i++) {
         json_t *row = json_array_get(rows, i);
-        if (v->host == NULL || slice_is(host_of(slice_str(object_str(row, "Address"))), v->host)) {
+        if (v->host == NULL || strcmp(object_str(row, "Host"), v->host) == 0) {
             (void)json_array_append(candidates, row); /* the search then finds nothing */
         }
     }
@@ -207,15 +206,6 @@ static bool target_select_remote(struct cli_call *call,
     const json_t *first = json_array_get(candidates, 0);
     if (total == 1 || (v->node != NULL && strcmp(object_str(first, "ID"), v->service) == 0)) {
         *out = target_of(first);
-        out->node = v->node != NULL ? v->node : out->node;
-        out->host = v->host != NULL && out->node[0] == '\0' ? v->host : out->host;
-        if (out->node[0] == '\0' && out->host[0] == '\0') {
-            (void)cli_error(
-                "%s: \"%s\" is not registered, and the token cannot read its node. Add -node or "
-                "-host.",
-                maint_failure(call), v->service);
-            return false;
-        }
         return true;
     }
     if (total > 1) {

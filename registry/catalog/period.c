@@ -86,7 +86,7 @@ static void period_change_host(struct reg *r, const struct reg_period *period)
         saved_checks_end_host(r, period->scope);
     }
     struct buf instances = BUF_INIT;
-    addresses_instances(r, period->scope, REG_HOST_INSTANCES_MAX, &instances);
+    addresses_instances(r, period->scope, REG_HOST_COPIES_MAX, &instances);
     for (struct rd in = rd_of(buf_slice(&instances)); rd_left(&in) > 0;) {
         const struct slice node = rd_bytes(&in);
         change(r, node, rd_bytes(&in));

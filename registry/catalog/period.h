@@ -7,7 +7,10 @@
 
 struct reg;
 
-enum { REG_HOST_INSTANCES_MAX = 1024 }; /* that the maintenance of a host changes at once */
+enum {
+    REG_HOST_INSTANCES_MAX = 1024, /* at the start of a host's maintenance */
+    REG_HOST_COPIES_MAX = 16384    /* that its end removes; instances can register meanwhile */
+};
 
 enum reg_period_verb {
     REG_PERIOD_START_HOST = 1, /* for the present and future instances at the address @scope */

@@ -75,6 +75,7 @@ CASES = [
 ]
 # Paths whose PUT body is not the JSON object that their GET returns.
 OTHER_BODIES = {"/v1/kv/", "/v1/snapshot", "/v1/x/permissions", "/v1/operator/keyring"}
+OTHER_BODIES |= {"/v1/x/maintenance"}
 
 
 @pytest.fixture(scope="module")

@@ -1,6 +1,5 @@
 """Maintenance outlives its instance and node, and `rollcall maint` manages it from any host."""
 
-import json
 import shlex
 
 import pytest
@@ -212,8 +211,7 @@ def test_only_the_host_itself_can_drain_it_without_node_permission(server):
     assert (status("127.1.0.9"), status(HOST)) == (403, 200)
     register(leader, "db", Address=HOST)
     assert (status(HOST), status(HOST, Host=f"x://{HOST}")) == (403, 400)
-    listed = leader.get("/v1/x/maintenance", token=token)
-    assert [row["ID"] for row in listed["Periods"]] == ["web"] and HOST not in json.dumps(listed)
+    assert periods(leader, token=token) == []
 
     assert status(HOST, Service="web", Enable=False) == 200
     register(leader, "later", Address=HOST)
@@ -228,6 +226,15 @@ def test_durations_end_and_never_shorten_a_period(leader, agent):
     maint(agent, "-enable", "-service=long", "-duration=1s")
     maint(agent, "-enable", "-duration=1s")
     until("the ends", lambda: periods(leader) == [("long", "maint", True)])
+
+
+def test_maintenance_of_a_service_keeps_that_of_an_instance(leader):
+    for name in ("broken", "sound"):
+        register(leader, "web", ID=name, Address=HOST)
+    maint(leader, "-enable", "-service=broken")
+    for flag in ("-enable", "-disable"):
+        maint(leader, flag, "-service=web", "-all")
+    assert passing(leader) == ["sound"]
 
 
 def test_disable_names_the_commands_for_other_periods(leader):
