@@ -256,8 +256,10 @@ static void put_instance(const struct explain *x,
     location_address(address, s, &(struct reg_node){.address = result.address});
     /* A status has an author only if a client, and not a probe, has set it. */
     struct reg_change change;
-    const bool has_author =
-        unhealthy && c.by.probe.kind == REG_PROBE_NONE && reg_check_since(reader, &c.by, &change);
+    /* A saved period returns with a registration, whose author has not started it. */
+    const bool has_returned = reg_is_maintenance(&c.by) && c.by.create_index == s->create_index;
+    const bool has_author = !has_returned && unhealthy && c.by.probe.kind == REG_PROBE_NONE &&
+                            reg_check_since(reader, &c.by, &change);
     if (has_author) {
         change.by = explain_status_author(reader, &c.by, &change);
     }

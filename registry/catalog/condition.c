@@ -113,7 +113,10 @@ static void weigh(struct reg_iter *it, struct reg_condition *out)
         const enum reg_state s = reg_state_of_check(&c);
         const struct reg_since since = reg_since_of(&c);
         const uint64_t index = since.index != 0 ? since.index : c.modify_index;
-        if (outweighs(index, s, out)) {
+        /* An operator's reason says more than the drain of a program. */
+        const bool is_one_a_drain =
+            s == REG_IS_MAINTAINED && out->state == s && reg_is_drain(&c) != reg_is_drain(&out->by);
+        if (is_one_a_drain ? !reg_is_drain(&c) : outweighs(index, s, out)) {
             out->state = s;
             out->by = c;
             out->checked = true;

@@ -228,7 +228,7 @@ def test_maintenance_that_starts_during_the_drain_survives(
 
 
 @pytest.mark.parametrize("through_agent", [False, True])
-def test_explain_names_the_operator_who_replaces_the_drain(
+def test_explain_names_the_operator_during_a_drain(
     server, client_agent, start, through_agent
 ):
     node = server(acl=True)
@@ -242,7 +242,7 @@ def test_explain_names_the_operator_who_replaces_the_drain(
     run.signal()
     until("the drain", lambda: maintenance_reasons(node))
     agent.output("maint", "-enable", f"-service={instance}", "-reason=disk", token=token)
-    until("the operator's reason", lambda: maintenance_reasons(node) == ["disk"])
+    until("the operator's reason", lambda: "disk" in maintenance_reasons(node))
     assert b"disk (by alice)" in node.cli("explain", "web").stdout
 
 

@@ -45,6 +45,7 @@ class RoamingHost:
         self.endpoints, self.last_endpoint = endpoints, None
         self.balanced = len(endpoints) == 1
         self.instances, self.deregistered = {}, set()
+        self.is_drained = False
         self.trace = []
 
     def request(self, method, path, body=None):
@@ -81,6 +82,8 @@ class RoamingHost:
             new.checks, new.session = dict(old.checks), old.session
             new.tags = old.tags if old.registered_tags == tags else tags
         new.checks.setdefault(f"service:{name}", "critical")
+        if self.is_drained:
+            new.checks[f"_node_maintenance:{name}"] = "critical"
         body = {"Name": name, "Address": self.address, "Port": new.port, "Tags": tags}
         body |= {"EnableTagOverride": True, "Check": {"TTL": "1h"}}
         self.put("/v1/agent/service/register", body)
@@ -122,7 +125,7 @@ class RoamingHost:
         self.set_maintenance(f"/v1/agent/service/maintenance/{name}", "service", [name])
 
     def set_host_maintenance(self, _):
-        self.set_maintenance("/v1/agent/maintenance", "node", list(self.instances))
+        self.is_drained = self.set_maintenance("/v1/agent/maintenance", "node", list(self.instances))
 
     def set_maintenance(self, path, kind, names):
         enable = self.rng.random() < 0.5
@@ -133,6 +136,7 @@ class RoamingHost:
                 checks[check] = "critical"
             else:
                 checks.pop(check, None)
+        return enable
 
     def promote(self, name):
         """Write a tag to the catalog like a failover tool. The instance may move meanwhile."""

@@ -213,7 +213,7 @@ def test_drain_at_a_disconnected_agent_yields_to_maintenance(network):
     instance = Instance(Site([server, server], client), "client")
     network.isolate(client)
     wait_connected(client, connected=False)
-    by_command(instance)
+    instance.x_maintenance(Enable=True, Reason=REASON, Period="agent")
     instance.switch("true", DRAIN)
     network.heal()
     instance.site.settle()
