@@ -57,6 +57,7 @@ FILTERED = {
     "GET /v1/x/change": '{"Time":""}',
     "GET /v1/x/dns": '"Answer":[]',
     "GET /v1/x/list/{kind}": '"Total":0,"Rows":[]',
+    "GET /v1/x/maintenance": '{"Periods":[]}',
     "GET /v1/x/overview": '"Services":0,"Instances":0',
     "GET /v1/x/tape": '"Critical":[0,',
     "POST /v1/internal/acl/authorize": '"Allow":false',

@@ -75,7 +75,7 @@ static void lose_drained_instance(void)
     pass_barrier();
     (void)test_deregister(&F.server, LOCAL_NODE, "own", NULL);
     deliver_with_check(OF_INSTANCE);
-    assert_false(has_check("external"));
+    assert_true(has_check("external"));
 }
 
 static void test_maintenance_stays_until_the_servers_restore_it(void **state)
@@ -101,6 +101,7 @@ static void test_maintenance_ends_with_the_first_update_that_has_the_instance(vo
     assert_true(subscriber_flush(F.subscriber));
     assert_true(deliver_to_agent());
     assert_false(has_check(OF_INSTANCE));
+    assert_false(has_check("external"));
 }
 
 static void test_maintenance_ends_with_the_local_instance(void **state)
