@@ -125,7 +125,8 @@ class RoamingHost:
         self.set_maintenance(f"/v1/agent/service/maintenance/{name}", "service", [name])
 
     def set_host_maintenance(self, _):
-        self.is_drained = self.set_maintenance("/v1/agent/maintenance", "node", list(self.instances))
+        names = list(self.instances)
+        self.is_drained = self.set_maintenance("/v1/agent/maintenance", "node", names)
 
     def set_maintenance(self, path, kind, names):
         enable = self.rng.random() < 0.5

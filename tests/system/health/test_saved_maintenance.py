@@ -200,7 +200,8 @@ def test_maintenance_of_a_host_covers_later_instances(leader):
 
 def test_only_the_host_itself_can_drain_it_without_node_permission(server):
     leader = server(acl=True)
-    token = leader.create_token('service "web" { policy = "write" } node_prefix "x" { policy = "write" }')
+    rules = 'service "web" { policy = "write" } node_prefix "x" { policy = "write" }'
+    token = leader.create_token(rules)
     body = {"Host": HOST, "Period": "node", "Enable": True}
 
     def status(source, **fields):
