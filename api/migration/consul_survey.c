@@ -23,7 +23,8 @@ static const struct {
 } TOPICS[SURVEY_TOPICS] = {
     [SURVEY_NAME_CONFLICTS] = {"Nodes with the name of a Rollcall server",
                                "Their instances would get that server's address. Unless it is the "
-                               "same host, give the server another node_name"},
+                               "same host, give the server another node_name",
+                               false},
     [SURVEY_MESH_SERVICES] = {"Service mesh instances",
                               "Rollcall has no service mesh, so they would stop working", true},
     [SURVEY_REFUSED_SERVICES] = {"Instances that Rollcall would refuse to register",
@@ -31,22 +32,25 @@ static const struct {
     [SURVEY_DOCKER_CHECKS] = {"Docker checks",
                               "Rollcall does not run them. Replace them with another type", true},
     [SURVEY_SCRIPT_CHECKS] = {"Script checks",
-                              "They run only on an agent that enables script checks"},
+                              "They run only on an agent that enables script checks", false},
     [SURVEY_LOCK_HOLDERS] = {"Nodes that hold locks",
                              "Consul releases these locks when it sees the node's agent stop. Save "
-                             "the snapshot before you stop the agents"},
+                             "the snapshot before you stop the agents",
+                             false},
     [SURVEY_FAILED_NODES] = {"Nodes whose agent has failed",
-                             "They stay critical until a Rollcall agent claims them"},
+                             "They stay critical until a Rollcall agent claims them", false},
     [SURVEY_SERVER_SERVICES] = {"Instances on Consul's servers",
                                 "These hosts cannot be moved. Register the instances with Rollcall "
                                 "before the take-over",
                                 true},
     [SURVEY_LARGE_VALUES] = {"Keys above Rollcall's limits.kv_max_value_size",
                              "Writes of such values fail with 413. Raise the limit on Rollcall's "
-                             "servers and agents"},
+                             "servers and agents",
+                             false},
     [SURVEY_SESSION_RULES] = {"Policies with a session rule for one node",
                               "During a live migration, a moved host is NODE-rollcall in Consul. "
-                              "Add a rule for that name, or use session_prefix"},
+                              "Add a rule for that name, or use session_prefix",
+                              false},
 };
 
 static uint64_t survey_names_max(enum survey_topic topic)

@@ -16,7 +16,9 @@ static struct slice host_authority(struct slice address)
     }
     size_t start = (size_t)(separator - address.p) + 3;
     size_t end = start;
-    for (; end < address.len && memchr("/?#", address.p[end], 3) == NULL; end++) {
+    for (; end < address.len && address.p[end] != '/' && address.p[end] != '?' &&
+           address.p[end] != '#';
+         end++) {
         start = address.p[end] == '@' ? end + 1 : start;
     }
     return slice_of(address.p + start, end - start);

@@ -29,9 +29,9 @@ struct reg_period {
     struct slice reason;
 };
 
-void reg_command_period(struct buf *out, const struct reg_period *period);
+void reg_command_period(struct buf *out, const struct reg_period *message);
 /* Returns 0 or E_CORRUPT. */
-int reg_period_decode(struct slice in, struct reg_period *period);
+int reg_period_decode(struct slice in, struct reg_period *message);
 /* Applies the command. For registry/ only. */
 void apply_period(struct reg *r, const struct reg_period *period, struct reg_result *out);
 /* Ends the maintenance of a host if the deleted @check was its last copy. For registry/ only. */
