@@ -192,6 +192,7 @@ class OwnCaSite(LifecycleSite):
             del config["data_dir"]
             config["ports"] |= PORTS
             config["retry_join"] = [server.host for server in dc.servers]
+            config["acl"]["enable_token_persistence"] = True  # not the previous release's default
             if replication:
                 config["acl"]["tokens"] = {"replication": replication}
             node.config |= config | self.keys
