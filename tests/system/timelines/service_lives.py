@@ -5,6 +5,7 @@ of check gets each episode. The seed selects the other episodes of a life, and t
 """
 
 import copy
+import math
 from functools import partial
 
 from tests.system.timelines import differences
@@ -17,6 +18,7 @@ from tests.system.timelines.life import (
     KINDS,
     LONG_S,
     REAP_S,
+    RISE,
     SETTLE_S,
     SHORT_S,
     TIMER_S,
@@ -74,7 +76,9 @@ def warning(life):
 def new_address(life):
     life.do("crash", "move", then_s=SHORT_S)
     if life.topology != CLIENT_AGENT:
-        life.allow(differences.NEW_ADDRESS, ROLLCALL, CATALOG, DETECTION_S)
+        # The critical old entry stays until its timer removes it. RISE has no timer.
+        listed_s = math.inf if life.kind == RISE else life.detection_s + TIMER_S - SHORT_S
+        life.allow(differences.NEW_ADDRESS, ROLLCALL, CATALOG, listed_s)
         if life.detection_s:  # the old entry is still passing, and keeps its sessions
             life.allow(differences.NEW_ADDRESS, ROLLCALL, HEALTH, DETECTION_S - SHORT_S)
             life.allow(differences.NEW_ADDRESS, CONSUL, life.check_locks)
