@@ -197,7 +197,7 @@ static void on_straggler_timer(struct hc_timer *timer, uint64_t now_ns)
 }
 
 /* Returns the host in the definition of @check, or an empty slice if that is invalid. */
-static struct slice host_of(const struct hc_check *check)
+static struct slice lost_host_of(const struct hc_check *check)
 {
     struct reg_check definition;
     struct url target;
@@ -214,7 +214,7 @@ static bool host_test_next_round(struct hc_host_test *test)
         return true;
     }
     char address[URL_HOST_MAX + SOCKADDR_TEXT_SIZE];
-    const struct slice host = host_of(test->check);
+    const struct slice host = lost_host_of(test->check);
     if (--test->n_rounds_left == 0 && host.len > 0 && ip_version(host) == 0) {
         (void)snprintf(address, sizeof address, "%.*s:%u", SLICE_ARGS(host),
                        sockaddr_port(&test->probe.address));
@@ -257,7 +257,7 @@ static bool host_test_run(struct hc_host_test *test)
     test->is_running = true;
     test->lost_ns = hc->loop.schedule.lost_ns;
     test->n_rounds_left = hc_confirm_is_possible(check) ? ROUNDS : 0;
-    hc_host_probe_start(&test->probe, host_of(check));
+    hc_host_probe_start(&test->probe, lost_host_of(check));
     return host_test_next_round(test);
 }
 

@@ -26,7 +26,7 @@ struct listed_period {
     bool is_registered;
 };
 
-static bool listing_selects(const struct period_listing *listing,
+static bool periods_selects(const struct period_listing *listing,
                             const struct listed_period *period)
 {
     const struct reg_check *check = &period->check;
@@ -39,11 +39,11 @@ static bool listing_selects(const struct period_listing *listing,
 }
 
 /* Returns false if the list is full. A host needs the permission of a node with its address. */
-static bool listing_add(struct period_listing *listing, const struct listed_period *period)
+static bool periods_add(struct period_listing *listing, const struct listed_period *period)
 {
     const struct reg_check *check = &period->check;
     const struct acl *acl = listing->r->acl;
-    if (!reg_is_maintenance(check) || !listing_selects(listing, period) ||
+    if (!reg_is_maintenance(check) || !periods_selects(listing, period) ||
         (!period->is_registered && reg_maintenance_has_expired(check, listing->now))) {
         return true;
     }
@@ -63,17 +63,17 @@ static bool listing_add(struct period_listing *listing, const struct listed_peri
     return true;
 }
 
-static bool listing_add_saved(void *arg, bool is_host, const struct reg_check *check)
+static bool periods_add_saved(void *arg, bool is_host, const struct reg_check *check)
 {
     struct listed_period period = {.check = *check};
     if (is_host) {
         period.host = check->node;
         period.check.node = SLICE_LIT("");
     }
-    return listing_add(arg, &period);
+    return periods_add(arg, &period);
 }
 
-static void listing_add_registered(struct period_listing *listing, struct reg_reader *reader)
+static void periods_add_registered(struct period_listing *listing, struct reg_reader *reader)
 {
     struct reg_iter it;
     struct reg_service instance;
@@ -89,12 +89,12 @@ static void listing_add_registered(struct period_listing *listing, struct reg_re
             period.check.service_name = instance.name;
             period.host = scope.is_host ? scope.name : period.host;
         }
-        more = listing_add(listing, &period);
+        more = periods_add(listing, &period);
     }
     reg_iter_end(&it);
 }
 
-static void listing_write(struct api_req *r, struct buf *out)
+static void periods_write(struct api_req *r, struct buf *out)
 {
     struct period_listing listing = {.r = r,
                                      .json = json_to(out),
@@ -106,10 +106,10 @@ static void listing_write(struct api_req *r, struct buf *out)
     const struct acl *caller = reg_read_as(r->reader, NULL);
     json_obj(&listing.json);
     json_arr_member(&listing.json, "Periods");
-    listing_add_registered(&listing, r->reader);
-    reg_saved_checks_each(r->reader, (struct reg_scope){false, listing.node}, listing_add_saved,
+    periods_add_registered(&listing, r->reader);
+    reg_saved_checks_each(r->reader, (struct reg_scope){false, listing.node}, periods_add_saved,
                           &listing);
-    reg_saved_checks_each(r->reader, (struct reg_scope){true, listing.host}, listing_add_saved,
+    reg_saved_checks_each(r->reader, (struct reg_scope){true, listing.host}, periods_add_saved,
                           &listing);
     json_arr_end(&listing.json);
     json_put_optional_bool(&listing.json, "MorePeriods", listing.count > LISTED_PERIODS_MAX);
@@ -123,12 +123,12 @@ static void listing_write(struct api_req *r, struct buf *out)
     }
 }
 
-static void listing_reply(struct api_req *r)
+static void periods_reply(struct api_req *r)
 {
-    api_reply_render(r, listing_write);
+    api_reply_render(r, periods_write);
 }
 
 void maintenance_get(struct api_req *r)
 {
-    api_await_fresh(r, false, listing_reply);
+    api_await_fresh(r, false, periods_reply);
 }

@@ -33,7 +33,7 @@ static const struct flag maint_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-static bool is_empty(const char *value)
+static bool maint_is_empty(const char *value)
 {
     return value != NULL && value[0] == '\0';
 }
@@ -41,12 +41,12 @@ static bool is_empty(const char *value)
 static const char *maint_conflict(const struct maint_values *v)
 {
     const bool changes = v->enable || v->disable;
-    const bool has_service = v->service != NULL && !is_empty(v->service);
+    const bool has_service = v->service != NULL && !maint_is_empty(v->service);
     const bool has_place = v->node != NULL || v->host != NULL;
     if (v->enable && v->disable) {
         return "Only one of -enable or -disable may be provided";
     }
-    if (!v->enable && v->reason != NULL && !is_empty(v->reason)) {
+    if (!v->enable && v->reason != NULL && !maint_is_empty(v->reason)) {
         return "Reason may only be provided with -enable";
     }
     if (!v->enable && v->duration != NULL) {
@@ -59,8 +59,9 @@ static const char *maint_conflict(const struct maint_values *v)
         return "Node requires either -enable or -disable";
     }
     /* An unset shell variable must not select another target. */
-    if (is_empty(v->node) || is_empty(v->host) || is_empty(v->duration) || is_empty(v->period) ||
-        (is_empty(v->service) && (has_place || v->duration != NULL))) {
+    if (maint_is_empty(v->node) || maint_is_empty(v->host) || maint_is_empty(v->duration) ||
+        maint_is_empty(v->period) ||
+        (maint_is_empty(v->service) && (has_place || v->duration != NULL))) {
         return "The values of -node, -host, -service, -duration and -period must not be empty";
     }
     if (v->period != NULL && (!v->disable || !has_service)) {
@@ -337,7 +338,7 @@ static int maint_run(struct cli_call *call)
     if (!v->enable && !v->disable) {
         return maint_list(call);
     }
-    v->service = is_empty(v->service) ? NULL : v->service;
+    v->service = maint_is_empty(v->service) ? NULL : v->service;
     if (!maint_find_target(call, &target)) {
         return 1;
     }

@@ -33,7 +33,7 @@ void maint_add_selection(struct buf *out, const char *id, const char *node, cons
     }
 }
 
-static struct maint_target target_of(const json_t *row)
+static struct maint_target target_from_row(const json_t *row)
 {
     return (struct maint_target){.node = object_str(row, "Node"),
                                  .host = object_str(row, "Host"),
@@ -59,7 +59,7 @@ static bool target_ask_agent(struct cli_request *q, struct maint_target *out)
     if (!cli_try(q) || cli_json(q) == NULL) {
         return false;
     }
-    *out = target_of(q->json);
+    *out = target_from_row(q->json);
     out->is_local = true;
     out->needs_agent = json_is_false(json_object_get(q->json, "Connected"));
     return true;
@@ -139,7 +139,7 @@ static void target_report_choices(struct cli_call *call,
     size_t shown = 0;
     for (; shown < json_array_size(rows) && shown < INSTANCES_SHOWN; shown++) {
         const json_t *row = json_array_get(rows, shown);
-        const struct maint_target choice = target_of(row);
+        const struct maint_target choice = target_from_row(row);
         const bool is_absent = json_is_false(json_object_get(row, "Registered"));
         struct buf *flags = cli_buf(call);
         maint_add_selection(flags, choice.id, choice.node, choice.host);
@@ -205,7 +205,7 @@ static bool target_select_remote(struct cli_call *call,
     /* On one node, "web" is sorted before "web@10.0.0.8", and only one instance has that ID. */
     const json_t *first = json_array_get(candidates, 0);
     if (total == 1 || (v->node != NULL && strcmp(object_str(first, "ID"), v->service) == 0)) {
-        *out = target_of(first);
+        *out = target_from_row(first);
         return true;
     }
     if (total > 1) {
@@ -248,7 +248,7 @@ static bool target_find_instance(struct cli_call *call, struct maint_target *out
     }
     const json_t *own = prefers_local ? target_find_own(call, candidates) : NULL;
     if (own != NULL) {
-        *out = target_of(own);
+        *out = target_from_row(own);
         return true;
     }
     return target_select_remote(call, candidates, out);

@@ -236,7 +236,10 @@ def test_maint_enables_lists_and_disables_maintenance(node):
     assert (
         "Service:\n  ID:     m 1\n  Reason: Maintenance mode is enabled for this service" in listed
     )
-    assert maint("-disable", "-service=m 1") == 'Service maintenance is now disabled for "m 1"\n'
+    assert maint("-disable", "-service=m 1").splitlines() == [
+        'Service maintenance is now disabled for "m 1"',
+        "Warning: the instance's node is still in maintenance",
+    ]
     assert maint("-disable") == "Node maintenance is now disabled\n"
     assert maint() == ""
     node.output("services", "deregister", "-id=m 1")

@@ -88,6 +88,7 @@ LAYERS = [
     ["cli/follow"],
     ["cli/gateway"],
     ["cli/split"],
+    ["cli/maint"],
     ["cli/sync"],
     ["cli/kubernetes"],
     ["cli/tls"],

@@ -92,7 +92,7 @@ static void what_does_not_work_is_named_with_its_cure(void **state)
         {"{'Name':'web','Port':-1}", {"Port -1 is not a valid port"}},
         {"{'Name':'web','Address':'10.0.0.300'}",
          {"Address \"10.0.0.300\" is not a valid IP address or host name: use a value"}},
-        {"{'Name':'web','Address':'10.0.0.5:80'}", {"Address \"10.0.0.5:80\" is not a valid"}},
+        {"{'Name':'web','Address':'10.0.0.5:80'}", {"Address \"10.0.0.5:80\" is more than a host"}},
         {"{'Name':'web','Address':'http://*:80'}", {"Address \"http://*:80\" is not a valid"}},
         {"{'Name':'web','TaggedAddresses':{'wan':{'Address':'a b','Port':70000}}}",
          {"TaggedAddresses \"a b\" is not a valid",
