@@ -10,10 +10,10 @@
 #include "api/gateways/handlers.h"
 #include "api/gateways/route_json.h"
 #include "api/gateways/route_query.h"
-#include "api/gateways/rules/overlap.h"
 #include "api/gateways/rules/peers.h"
 #include "base/hash.h"
 #include "base/text/json_emit.h"
+#include "registry/routes/route_strictness.h"
 
 /* The first GROUP_MAX routes of a shape are compared with all later ones, and each other route with
  * this many. */

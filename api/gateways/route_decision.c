@@ -2,7 +2,7 @@
  * the denials that authentication would lift. */
 #include "api/gateways/route_decision.h"
 
-#include "api/gateways/rules/plugins.h"
+#include "registry/routes/route_plugins.h"
 
 static bool decision_loses_plugins(const struct reg_route *route, const struct route_format *format)
 {

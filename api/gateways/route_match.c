@@ -6,8 +6,8 @@
 #include "api/gateways/route_match.h"
 
 #include "api/gateways/route_regex.h"
-#include "api/gateways/rules/overlap.h"
 #include "base/hash.h"
+#include "registry/routes/route_strictness.h"
 
 enum { EXACT_MARK = 0xff }; /* ends the key of an exact path; no path has this byte */
 

@@ -6,7 +6,7 @@
 #include <limits.h>
 #include <stdlib.h>
 
-#include "api/gateways/rules/overlap.h"
+#include "registry/routes/route_strictness.h"
 
 enum { MOVE_DISTANCE_MAX = 64 };
 

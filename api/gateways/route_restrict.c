@@ -13,13 +13,13 @@
 #include "api/endpoints/common.h"
 #include "api/gateways/route_query.h"
 #include "api/gateways/route_table.h"
-#include "api/gateways/rules/overlap.h"
-#include "api/gateways/rules/plugins.h"
 #include "base/hash.h"
 #include "base/vector.h"
 #include "registry/routes/route_closure.h"
+#include "registry/routes/route_plugins.h"
 #include "registry/routes/route_preview.h"
 #include "registry/routes/route_split.h"
+#include "registry/routes/route_strictness.h"
 
 enum { STEPS_MAX = 20 * 1000 * 1000 };
 

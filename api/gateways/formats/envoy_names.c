@@ -7,9 +7,9 @@
 
 #include "api/endpoints/common.h"
 #include "api/gateways/route_name.h"
-#include "api/gateways/rules/overlap.h"
 #include "api/gateways/rules/peers.h"
 #include "base/hash.h"
+#include "registry/routes/route_strictness.h"
 
 enum { COMPARISONS_MAX = 64 }; /* for one open route, which is then assumed to overlap */
 

@@ -12,11 +12,11 @@
 #include <stdlib.h>
 
 #include "api/gateways/formats/kong.h"
-#include "api/gateways/rules/overlap.h"
 #include "base/hash.h"
 #include "base/net/host.h"
 #include "base/net/ip.h"
 #include "base/vector.h"
+#include "registry/routes/route_strictness.h"
 
 enum {
     PRIORITY_MAX = 1023, /* traditional_compatible shifts the value within 32 bits */

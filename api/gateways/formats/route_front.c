@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/gateways/rules/overlap.h"
 #include "base/hash.h"
 #include "base/intrusive/hash_table.h"
+#include "registry/routes/route_strictness.h"
 
 enum { MEETINGS_MAX = 64 }; /* routes compared under one front; behind more than these it queues */
 

@@ -3,9 +3,9 @@
 
 #include <stdlib.h>
 
-#include "api/gateways/rules/overlap.h"
 #include "base/hash.h"
 #include "base/hash_map.h"
+#include "registry/routes/route_strictness.h"
 
 static void peers_encode(struct buf *record, const struct reg_route *route)
 {

@@ -1,11 +1,11 @@
 /* Routes are sorted by their own fields. Where a later route has to serve some requests of an
  * earlier one, a rule for the shared requests goes in front of the earlier route. The other
  * requests of both routes keep their order relative to all further routes. */
-#include "api/gateways/rules/overlap.h"
 #include "api/gateways/rules/rules_private.h"
 #include "api/gateways/rules/spelling.h"
 #include "base/hash.h"
 #include "base/hash_map.h"
+#include "registry/routes/route_strictness.h"
 
 enum { STEPS_MAX = 50 * 1000 * 1000, IMPORT_RULES_MAX = 10000 };
 

@@ -4,11 +4,11 @@
  *
  * A group has a number of steps for each of its routes. Without steps, its routes are assumed to
  * overlap, and the rules deny more than necessary. */
-#include "api/gateways/rules/overlap.h"
-#include "api/gateways/rules/plugins.h"
 #include "api/gateways/rules/rules_private.h"
 #include "api/gateways/rules/spelling.h"
 #include "registry/routes/route_closure.h"
+#include "registry/routes/route_plugins.h"
+#include "registry/routes/route_strictness.h"
 
 enum {
     CLOSURES_MAX = 8, /* in front of one route; a further one closes all of it */

@@ -3,11 +3,11 @@
 
 #include <strings.h>
 
-#include "api/gateways/rules/overlap.h"
 #include "api/gateways/rules/rules_private.h"
 #include "api/gateways/rules/spelling.h"
 #include "base/hash.h"
 #include "base/hash_map.h"
+#include "registry/routes/route_strictness.h"
 
 /* The variant depends only on names, so it does not change with unrelated routes. */
 static uint64_t rules_variant(const struct rule_builder *b, const struct route_rule *rule)

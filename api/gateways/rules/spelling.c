@@ -5,7 +5,7 @@
  * these expressions have a ";". */
 #include "api/gateways/rules/spelling.h"
 
-#include "api/gateways/rules/overlap.h"
+#include "registry/routes/route_strictness.h"
 
 #define ANY_REST "(|/.*)"
 #define SEGMENT_PARAMETERS "(|;[^/]*)"

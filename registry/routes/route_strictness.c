@@ -1,6 +1,6 @@
-#include "api/gateways/rules/overlap.h"
+#include "registry/routes/route_strictness.h"
 
-#include "api/gateways/rules/plugins.h"
+#include "registry/routes/route_plugins.h"
 
 bool route_is_as_strict(const struct reg_route *a, const struct reg_route *b)
 {

@@ -1,6 +1,8 @@
-/* Compares the restrictions of two routes, and includes the comparison of their requests. Pure. */
-#ifndef API_GATEWAYS_RULES_OVERLAP_H_
-#define API_GATEWAYS_RULES_OVERLAP_H_
+/* Compares the restrictions of two routes, and includes the comparison of their requests. Pure.
+ *
+ * The merge uses these results (route_protect.c), so changing one needs a feature version. */
+#ifndef REGISTRY_ROUTES_ROUTE_STRICTNESS_H_
+#define REGISTRY_ROUTES_ROUTE_STRICTNESS_H_
 
 #include "registry/routes/route_overlap.h"
 

@@ -1,5 +1,5 @@
 /* APISIX has an object with a member for each plugin, and Kong a list of objects with a name. */
-#include "api/gateways/rules/plugins.h"
+#include "registry/routes/route_plugins.h"
 
 #include "registry/routes/route_json.h"
 

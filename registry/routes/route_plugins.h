@@ -1,6 +1,6 @@
 /* Recognizes the restrictions among the gateway-specific plugins of a pinned route. Pure. */
-#ifndef API_GATEWAYS_RULES_PLUGINS_H_
-#define API_GATEWAYS_RULES_PLUGINS_H_
+#ifndef REGISTRY_ROUTES_ROUTE_PLUGINS_H_
+#define REGISTRY_ROUTES_ROUTE_PLUGINS_H_
 
 #include "registry/routes/route.h"
 
