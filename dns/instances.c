@@ -198,7 +198,10 @@ bool instances_next_candidate(struct instances *is, struct instance *out)
             break;
         }
         lookup->instances_left--;
-        if (tag_has(is, &out->service) && port_has(is, &out->service) && instances_admit(is, out)) {
+        if (tag_has(is, &out->service) && port_has(is, &out->service) &&
+            !(lookup->ask->only_open &&
+              route_publishes_restriction(&is->restrictions, &out->service)) &&
+            instances_admit(is, out)) {
             return true;
         }
     }

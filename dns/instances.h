@@ -3,6 +3,7 @@
 #define DNS_INSTANCES_H_
 
 #include "dns/lookup_parts.h"
+#include "registry/routes/route_admission.h"
 #include "registry/selection/candidate.h"
 
 struct instance {
@@ -23,7 +24,7 @@ struct instances {
         port;   /* not empty: only instances that have one of this name, which becomes theirs */
     bool below; /* one without the tag makes names below that one: its tag is "x.<tag>" */
     const struct reg_prepared
-        *prepared;   /* not NULL: this query chooses instead of health and tag */
+        *prepared; /* not NULL: this query chooses instead of health and tag */
     struct slice service;
     bool only_keys; /* only the instances in `keys`, a list of reg_changed_instances() */
     struct rd keys;
@@ -36,6 +37,7 @@ struct instances {
     double portion_max; /* of the serving instances */
     /* Private. */
     struct candidate_reader candidates;
+    struct restriction_memo restrictions;
     struct slice ranked_node;
     uint16_t node_rank;
 };

@@ -246,7 +246,7 @@ static bool ask_is_our_datacenter(struct dns_ask *ask, struct slice name, struct
 
 /* What may follow the word of a form ("service", "node", ...): nothing, `<dc>`, or pairs in any
  * order:
- * `<dc>.dc` and `<port>.port`. It must be this datacenter. */
+ * `<dc>.dc`, `<port>.port` and `open.routes`. It must be this datacenter. */
 static bool ask_qualifiers(struct dns_ask *ask,
                            const struct dns_zone *zone,
                            const struct labels *labels,
@@ -267,6 +267,8 @@ static bool ask_qualifiers(struct dns_ask *ask,
             dc = true;
         } else if (slice_is(what, "port") && ask->port.len == 0) {
             ask->port = value;
+        } else if (slice_is(what, "routes") && slice_is(value, "open") && !ask->only_open) {
+            ask->only_open = true;
         } else {
             return false;
         }
@@ -321,7 +323,8 @@ static enum dns_ask_kind ask_above_forms(struct dns_ask *ask,
                                          const struct labels *labels)
 {
     const bool lacks_value = labels->n % 2 == 1 && (slice_is(labels_at(labels, 0), "dc") ||
-                                                    slice_is(labels_at(labels, 0), "port"));
+                                                    slice_is(labels_at(labels, 0), "port") ||
+                                                    slice_is(labels_at(labels, 0), "routes"));
     const bool above = ask_qualifiers(ask, zone, labels, lacks_value ? 1 : 0);
     ask->apex = above ? 0 : labels_offset(labels, labels->n);
     return above ? DNS_ASK_EMPTY : DNS_ASK_NONE;
@@ -354,7 +357,7 @@ static enum dns_ask_kind ask_below(struct dns_ask *ask,
                                               : ask_addr(ask, labels_at(labels, 0));
         }
         if (slice_is(word, "query")) {
-            return ask_qualifiers(ask, zone, labels, i + 1) && ask->port.len == 0
+            return ask_qualifiers(ask, zone, labels, i + 1) && ask->port.len == 0 && !ask->only_open
                        ? ask_query(ask, labels, i)
                        : DNS_ASK_NONE;
         }
@@ -396,6 +399,7 @@ void dns_ask_parse(struct dns_ask *ask, const struct dns_zone *zone)
     ask->tag = slice_of(NULL, 0);
     ask->port = slice_of(NULL, 0);
     ask->full = slice_of(NULL, 0);
+    ask->only_open = false;
     ask->is_rfc2782 = false;
     ask->has_aliases = false;
     ask->addr_len = 0;

@@ -96,6 +96,7 @@ struct dns_ask {
     struct slice name; /* lower case, dotted; points into @text */
     struct slice tag;
     struct slice port; /* the name of one of several: <service>.service.<port>.port */
+    bool only_open;    /* <service>.service.open.routes omits instances with a protected route */
     struct slice full; /* the whole name, lower case, dotted, without a dot at the end */
     bool is_rfc2782;   /* the name of an SRV record, such as _web._tcp.service.consul */
     bool has_aliases;  /* the parent of a form whose names can be CNAMEs, such as service.consul */

@@ -15,6 +15,7 @@
 #include "registry/history/history.h"
 #include "registry/ports.h"
 #include "registry/query/visibility.h"
+#include "registry/routes/route_admission.h"
 #include "registry/routes/route_pool.h"
 #include "registry/zones/zone.h"
 
@@ -87,7 +88,8 @@ static bool is_dns_label(struct slice name)
 }
 
 /* Returns why a route does not lead to @s, or NULL. Sets @port to the port that the route uses. */
-static const char *route_obstacle(const struct explain_route *entry,
+static const char *route_obstacle(const struct explain *x,
+                                  const struct explain_route *entry,
                                   const struct reg_service *s,
                                   int32_t *port)
 {
@@ -102,6 +104,11 @@ static const char *route_obstacle(const struct explain_route *entry,
     if (route->is_partial && !route_pool_has(route->pool, s)) {
         return "the route is imported from the tags of other instances";
     }
+    struct route_admission admission = route_admission_read(x->r->reader, s->name);
+    if (!route_admits_instance(&admission, s)) {
+        return "the service's routes lack a protection that the instance publishes; see "
+               "/v1/routes/errors";
+    }
     return entry->objection;
 }
 
@@ -113,7 +120,7 @@ static enum explain_stage gateway_stage(const struct explain *x, struct explain_
     enum explain_stage stage = route_backend_is_reachable(&backend) ? STAGE_ROUTE : STAGE_ADDRESS;
     for (unsigned i = 0; i < x->n_routes && stage != STAGE_RETURNED; i++) {
         const struct explain_route *entry = &x->routes[i];
-        if (route_obstacle(entry, out->service, &backend.port) != NULL) {
+        if (route_obstacle(x, entry, out->service, &backend.port) != NULL) {
             continue;
         }
         if (!route_backend_is_reachable(&backend)) {
@@ -256,7 +263,7 @@ static void describe_route(const struct explain *x, struct explain_result *out)
     describe_stage(out,
                    handler_printf(x->r, "route %.*s%s cannot be used: %s", SLICE_ARGS(route->path),
                                   route->match == ROUTE_PREFIX ? "*" : "",
-                                  route_obstacle(&x->routes[0], out->service, &port)),
+                                  route_obstacle(x, &x->routes[0], out->service, &port)),
                    "Change the route, or the options that generate the gateway configuration.");
     out->command =
         handler_printf(x->r, "rollcall routes list -service=%s", remedy_quote(x->r, x->service));

@@ -23,7 +23,7 @@ struct planned_upstream {
     bool verify_none;    /* HTTPS: accept any certificate */
     bool tls_by_address; /* route_tls_name() reads this and @tls_name */
     struct slice tls_name;
-    const struct route_backend *backends; /* only with `knows_instances` or @is_split */
+    const struct route_backend *backends; /* with `knows_instances`, or if it is listed */
     unsigned n_backends;
     unsigned n_backups; /* instances in other zones, which follow @n_backends: route_zone.h */
     bool falls_back;    /* the backends are in another datacenter: route_fallback.h */
@@ -38,10 +38,13 @@ struct planned_upstream {
     bool selects;
     /* The weights come from a traffic split, so the gateway must not use discovery. */
     bool is_split;
-    bool omits_peers;  /* it lacks the instances of other services that share its routes */
-    unsigned position; /* of one of its routes in the table */
-    unsigned first;    /* the position of its first route in the plan */
-    struct slice text; /* a format can cache a text about the upstream here */
+    /* An instance publishes a restriction. Discovery would not ask whether it is admitted. */
+    bool is_protected;
+    bool discovers_open; /* DNS has the name for the instances that publish no restriction */
+    bool omits_peers;    /* it lacks the instances of other services that share its routes */
+    unsigned position;   /* of one of its routes in the table */
+    unsigned first;      /* the position of its first route in the plan */
+    struct slice text;   /* a format can cache a text about the upstream here */
 };
 
 struct planned_route {
@@ -100,7 +103,7 @@ static inline void gateway_plan_report(struct gateway_plan *plan, enum lossy_fea
 static inline bool gateway_plan_lists(const struct gateway_plan *plan,
                                       const struct planned_upstream *u)
 {
-    return plan->options.is_inline || u->is_split;
+    return plan->options.is_inline || u->is_split || u->is_protected;
 }
 
 /* These return zeroed memory and an empty buffer, which live as long as the request. */

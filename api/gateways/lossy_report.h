@@ -29,6 +29,7 @@ enum lossy_feature {
     LOSSY_UPSTREAM,
     LOSSY_VERIFY,
     LOSSY_WEIGHT,
+    LOSSY_WITHHELD,
     LOSSY_ZONE,
     LOSSY_FEATURES
 };

@@ -24,7 +24,8 @@ static struct route_backend *backends_of(const struct buf *list)
     return (struct route_backend *)(void *)list->p;
 }
 
-/* Sets the parts to the services of @u, with their splits. */
+/* Sets the parts to the services of @u, with their splits, and decides whether it may use
+ * discovery. */
 static void lister_find_splits(struct backend_lister *l, struct planned_upstream *u)
 {
     unsigned at = u->position;
@@ -36,6 +37,12 @@ static void lister_find_splits(struct backend_lister *l, struct planned_upstream
         if (l->is_gateway && split_applies_to(route) &&
             route_split_find(l->r->reader, route->service, &part->split)) {
             u->is_split = true;
+        }
+        if (l->is_gateway && !l->plan->options.is_inline) {
+            const struct route_admission admission =
+                route_admission_read(l->r->reader, route->service);
+            u->is_protected = u->is_protected || admission.has_restrictions;
+            u->discovers_open = admission.has_list;
         }
     } while (!u->omits_peers && (at = l->table->peers[at]) != 0 && l->n_parts <= ROUTE_PEERS_MAX);
     if (u->is_split && !l->plan->options.is_inline && !split_sees_all_nodes(l->r)) {
@@ -62,6 +69,9 @@ static void lister_add_instances(struct backend_lister *l,
             u->n_backends++;
         }
         route_backends_end(&l->walk);
+        if (l->walk.n_withheld > 0) {
+            gateway_plan_report(l->plan, LOSSY_WITHHELD);
+        }
     }
 }
 
@@ -99,7 +109,7 @@ static bool lister_fall_back(struct backend_lister *l, struct planned_upstream *
 static bool lister_fill(struct backend_lister *l, struct planned_upstream *u)
 {
     lister_find_splits(l, u);
-    if (!l->plan->knows_instances && !u->is_split) {
+    if (!l->plan->knows_instances && !gateway_plan_lists(l->plan, u)) {
         return true;
     }
     struct buf *list = api_buf(l->r);

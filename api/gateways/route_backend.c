@@ -10,6 +10,8 @@ void route_backends_begin(struct route_backends *b,
 {
     b->candidates.rd = rd;
     b->route = route;
+    b->admission = route_admission_read(rd, route->service);
+    b->n_withheld = 0;
     reg_instances(rd, &b->it, route->service);
 }
 
@@ -25,21 +27,25 @@ bool route_backends_next(struct route_backends *b, struct route_backend *out)
             !candidate_read(&b->candidates, &s, true, &candidate)) {
             continue;
         }
+        if (!route_admits_instance(&b->admission, &s)) {
+            b->n_withheld++;
+            continue;
+        }
+        b->instance = s;
         if (b->with_zones) {
             candidate_read_zone(&candidate, &s);
         }
-        *out = (struct route_backend){
-            .id = s.id,
-            .node = s.node,
-            .address = candidate_address(&candidate, &s),
-            .at_node = s.address.len == 0,
-            .port = s.port,
-            .weight = candidate.member.weight,
-            .full_weight = candidate.member.weight,
-            .warmup_ms = (uint32_t)(reg_warmup_ns(&s) / 1000000),
-            .warm_step = candidate.member.warmup_step,
-            .tags = s.tags,
-            .zone = candidate.member.zone};
+        *out = (struct route_backend){.id = s.id,
+                                      .node = s.node,
+                                      .address = candidate_address(&candidate, &s),
+                                      .at_node = s.address.len == 0,
+                                      .port = s.port,
+                                      .weight = candidate.member.weight,
+                                      .full_weight = candidate.member.weight,
+                                      .warmup_ms = (uint32_t)(reg_warmup_ns(&s) / 1000000),
+                                      .warm_step = candidate.member.warmup_step,
+                                      .tags = s.tags,
+                                      .zone = candidate.member.zone};
         return true;
     }
     return false;

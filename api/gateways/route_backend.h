@@ -1,10 +1,10 @@
 /* For api/ only: the instances that a gateway may send requests to: those whose checks, and whose
- * node's, all pass. */
+ * node's, all pass, and that are admitted (registry/routes/route_admission.h). */
 #ifndef API_GATEWAYS_ROUTE_BACKEND_H_
 #define API_GATEWAYS_ROUTE_BACKEND_H_
 
 #include "api/http/endpoint.h"
-#include "registry/routes/route.h"
+#include "registry/routes/route_admission.h"
 #include "registry/selection/candidate.h"
 
 struct route_backend {
@@ -30,6 +30,9 @@ struct route_backends {
     struct reg_iter it;
     const struct reg_route *route;
     bool with_zones; /* set by the caller */
+    struct route_admission admission;
+    struct reg_service instance; /* the record of the last result */
+    unsigned n_withheld;         /* the passing instances of this walk that were not admitted */
 };
 void route_backends_begin(struct route_backends *b,
                           struct reg_reader *rd,

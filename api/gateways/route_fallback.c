@@ -40,6 +40,7 @@ unsigned route_fallback_list(struct api_req *r,
     if (!r->server->has_route_fallback || !route_fallback_open(r->reader, service, &instances)) {
         return 0;
     }
+    const struct route_admission admission = route_admission_read(r->reader, service);
     while (count < ROUTE_FALLBACK_INSTANCES_MAX &&
            route_fallback_next(&instances, subset, port, &instance)) {
         const struct route_backend backend = {.id = instance.id,
@@ -51,7 +52,7 @@ unsigned route_fallback_list(struct api_req *r,
                                               .warm_step = WARMUP_STEPS,
                                               .tags = fallback_tags(r, &instance.tags)};
         if (acl_may(r->acl, ACL_NODE, backend.node, ACL_READ) &&
-            route_backend_is_reachable(&backend)) {
+            route_backend_is_reachable(&backend) && route_admits_set(&admission, instance.set)) {
             buf_add(list, &backend, sizeof backend);
             count++;
         }

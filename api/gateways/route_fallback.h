@@ -6,7 +6,7 @@
 #include "api/gateways/route_backend.h"
 
 /* Appends a struct route_backend to @list for each fallback instance with the tag @subset and the
- * named @port that the caller may read. Returns their number. */
+ * named @port that is admitted, and that the caller may read. Returns their number. */
 unsigned route_fallback_list(struct api_req *r,
                              struct slice service,
                              struct slice subset,

@@ -1,11 +1,6 @@
 /* registry/routes/route_check.h limits the characters of a path, so few of them need an escape. */
 #include "api/gateways/route_pattern.h"
 
-bool route_moves(const struct reg_route *route)
-{
-    return route->strip.len > 0 || route->rewrite.len > 0;
-}
-
 bool route_moves_to_one(const struct reg_route *route)
 {
     return route->match == ROUTE_EXACT && slice_eq(route->strip, route->path);

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "api/endpoints/common.h"
-#include "api/gateways/route_restrict.h"
+#include "api/gateways/held_routes.h"
 #include "registry/routes/route_json.h"
 #include "registry/routes/route_message.h"
 #include "registry/routes/route_text.h"
@@ -124,7 +124,7 @@ static int swap_restrict(struct api_req *r, struct route_swap *swap, struct errm
     (void)api_param(r, "restrictions", &name); /* otherwise the default stays */
     for (unsigned mode = 0; mode < sizeof names / sizeof names[0]; mode++) {
         if (slice_is(name, names[mode])) {
-            return route_restrict(r, swap, (enum restrict_mode)mode)
+            return held_routes_protect(r, swap, (enum restrict_mode)mode)
                        ? 0
                        : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
         }

@@ -2,7 +2,7 @@
  *
  * A gateway thus keeps its routes and gets the current instances, while it holds back or rejects a
  * change. The body is [{"Service": NAME, "Routes": [...]}], with routes as in GET /v1/routes. The
- * result also has the restrictions of the current routes (route_restrict.h). For api/ only. */
+ * result also has the restrictions of the current routes (held_routes.h). For api/ only. */
 #ifndef API_GATEWAYS_ROUTE_SWAP_H_
 #define API_GATEWAYS_ROUTE_SWAP_H_
 

@@ -147,6 +147,10 @@ void routes_note_key(struct reg *r, struct slice key)
         index_bump(r, REG_W_ROUTES, none);
         index_bump(r, REG_W_ROUTE_USE, none);
     }
+    if (slice_starts(key, SLICE_LIT(ROUTE_FALLBACK_PREFIX)) &&
+        key.len > strlen(ROUTE_FALLBACK_PREFIX) && r->feature_version >= FEATURE_ROUTE_ADMISSION) {
+        name_set_add(&r->routes->pending, slice_from(key, strlen(ROUTE_FALLBACK_PREFIX)));
+    }
     if (!route_key_split(key, &service, &id) || key.p[key.len - 1] == '/') {
         return;
     }

@@ -187,9 +187,20 @@ static bool hosts_are_valid(struct reg_list hosts)
     return reg_list_valid(hosts) && reg_list_count(hosts) <= ROUTE_HOSTS_MAX;
 }
 
+static bool scopes_are_valid(struct reg_list scopes)
+{
+    struct slice scope;
+    for (struct rd it = reg_list_iter(scopes); reg_list_next(&it, &scope);) {
+        if (route_check_name(scope, "scope", ROUTE_ID_MAX, NULL) != 0) {
+            return false;
+        }
+    }
+    return reg_list_valid(scopes);
+}
+
 /* Checks the properties on which matching and rendering rely for their memory accesses. A past
  * version needs this, because it may come from a snapshot archive and not from route_merge.c. */
-static bool route_is_well_formed(const struct reg_route *r)
+bool reg_route_is_well_formed(const struct reg_route *r)
 {
     struct rj_value plugins;
     if (r->plugins.len > 0 && (!rj_parse(r->plugins, &plugins) || plugins.type != RJ_OBJECT)) {
@@ -198,7 +209,7 @@ static bool route_is_well_formed(const struct reg_route *r)
     return route_check_path(r->path, (enum route_match)r->match, NULL) == 0 &&
            slice_starts(r->path, r->strip) &&
            (r->rewrite.len == 0 || route_check_part(r->rewrite, "rewrite", NULL) == 0) &&
-           hosts_are_valid(r->hosts) && reg_list_valid(r->scopes) && reg_list_valid(r->labels);
+           hosts_are_valid(r->hosts) && scopes_are_valid(r->scopes) && reg_list_valid(r->labels);
 }
 
 /* While rows lag there may be routes whose key, or whose last instance, lies in a grave, or went
@@ -210,7 +221,7 @@ static bool route_is_left(struct tx *tx, const struct reg_route *r)
     if (!tx_lags(tx) && tx_read_index(tx) == 0) {
         return true;
     }
-    if (tx_read_index(tx) != 0 && !route_is_well_formed(r)) {
+    if (tx_read_index(tx) != 0 && !reg_route_is_well_formed(r)) {
         return false;
     }
     if (r->source == ROUTE_KV && route_is_preview(r)) {

@@ -18,7 +18,7 @@ enum {
     ROUTE_HOSTS_MAX = 16,
     ROUTE_PRIORITY_MAX = 1000000, /* and down to its negative */
     ROUTES_PER_SERVICE_MAX = 1000,
-    ROUTE_GUARDS_MAX = 1000,   /* further routes of a service (route_guard.h) */
+    ROUTE_GUARDS_MAX = 1000,   /* further routes of a service (route_protect.h) */
     PREVIEW_ROUTES_MAX = 4000, /* further routes of all its previews (route_preview.h) */
     ROUTES_STORED_MAX = ROUTES_PER_SERVICE_MAX + ROUTE_GUARDS_MAX + PREVIEW_ROUTES_MAX,
     ROUTE_TOMBS_MAX = 4096 /* deletions remembered for ?since= */
@@ -36,8 +36,8 @@ enum route_closure {
      * disabled, so that a client that does not know closed routes ignores it. */
     ROUTE_CLOSES_OWN
 };
-/* The origin of a route. Up to ROUTE_KV, a later source takes precedence. The sources after it yield
- * to all others (route_metadata.h). */
+/* The origin of a route. Up to ROUTE_KV, a later source takes precedence. The sources after it
+ * yield to all others (route_metadata.h). */
 enum route_source {
     ROUTE_FABIO,
     ROUTE_TRAEFIK,
@@ -50,7 +50,7 @@ enum route_source {
     ROUTE_SOURCES
 };
 
-/* Follows the ID of the weaker route in the ID of a guard (route_guard.h). */
+/* Follows the ID of the weaker route in the ID of a guard (route_protect.h). */
 #define ROUTE_GUARD_ID ".guard-"
 /* The key of the gateway policy (api/gateways/gateway_policy.h). */
 #define ROUTE_POLICY_KEY "routes/_policy"
@@ -76,11 +76,11 @@ struct reg_route {
     bool verify_none;      /* HTTPS: take any certificate */
     struct reg_list hosts; /* lower case, may begin with "*."; none: any */
     struct reg_list scopes;
-    struct reg_list labels; /* map */
-    struct slice plugins;   /* JSON object, by gateway; only of KV */
-    uint8_t closure;        /* enum route_closure */
-    struct slice pool;      /* of an imported route (route_pool.h); empty otherwise */
-    bool is_partial;        /* only the instances in the pool get requests, instead of all */
+    struct reg_list labels;   /* map */
+    struct slice plugins;     /* JSON object, by gateway; only of KV */
+    uint8_t closure;          /* enum route_closure */
+    struct slice pool;        /* of an imported route (route_pool.h); empty otherwise */
+    bool is_partial;          /* only the instances in the pool get requests, instead of all */
     uint32_t import_priority; /* in the original tool, where the highest comes first */
     /* Not content: a change of these alone is none for a gateway. */
     uint8_t source; /* enum route_source */
@@ -109,6 +109,9 @@ void reg_route_encode(struct buf *b, const struct reg_route *r);
 int reg_route_decode(struct slice s, struct reg_route *r);
 /* Of two encoded routes: is all that gateways must know the same? */
 bool reg_route_same_content(struct slice a, struct slice b);
+
+/* Checks a decoded route that the parser has not produced. */
+bool reg_route_is_well_formed(const struct reg_route *r);
 
 /* Lower comes first. */
 uint64_t reg_route_rank(const struct reg_route *r);

@@ -8,6 +8,7 @@
 #include "registry/core/reader_state.h"
 #include "registry/gc/budget.h"
 #include "registry/gc/live.h"
+#include "registry/routes/route_admission.h"
 #include "registry/routes/route_merge.h"
 #include "registry/routes/route_publish.h"
 #include "registry/routes/routes.h"
@@ -36,6 +37,7 @@ static void rebuild(struct route_target *to)
     tx_clear(to->tx, T_ROUTES);
     tx_clear(to->tx, T_ROUTE_ERRORS);
     tx_clear(to->tx, T_ROUTE_TOMBS);
+    route_admission_delete_all(to->tx);
     route_forget(to);
     void *c = tx_cursor(to->tx, T_SERVICES);
     for (bool more = tx_seek(c, none, &k, &v); more; more = tx_next(c, &k, &v)) {

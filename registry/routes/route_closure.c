@@ -340,6 +340,17 @@ struct slice route_rejected_id(const struct reg_route *closed)
                : closed->id;
 }
 
+void route_close_path(struct reg_route *route, struct buf *storage)
+{
+    struct reg_list_builder scopes;
+    buf_reset(storage);
+    reg_list_begin(&scopes, storage);
+    reg_list_add(&scopes, SLICE_LIT(ROUTE_SCOPE_CLOSED));
+    route->scopes = reg_list_end(&scopes);
+    route->closure = ROUTE_CLOSES_PATH;
+    route->auth = ROUTE_AUTH_REQUIRED;
+}
+
 void route_draft_close(struct route_draft *draft)
 {
     draft->r.closure = ROUTE_CLOSES_PATH;

@@ -38,6 +38,9 @@ unsigned route_option_doubts(struct slice name, struct slice value);
 bool route_word_resembles(struct slice typed, const char *known);
 /* Returns the ID of the rejected route that @closed stands for. */
 struct slice route_rejected_id(const struct reg_route *closed);
+/* Makes gateways deny all requests of @route. Its new scope is in @storage, which can fail. That
+ * scope keeps a protected route of the same rank from preceding or replacing it. */
+void route_close_path(struct reg_route *route, struct buf *storage);
 /* Closes the imported route in @draft, which has a restriction that no route can express. */
 void route_draft_close(struct route_draft *draft);
 /* Passes the closed routes for the rejected @draft to @to, if it may have a restriction. */

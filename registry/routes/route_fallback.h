@@ -4,7 +4,12 @@
  * case (cluster/federation/fallback_watcher.c). A change of such a key is a change of the routes.
  *
  *     {"Datacenter": "dc2", "Instances": [{"ID": "web-1", "Node": "n1", "Address": "10.2.0.1",
- *                                          "Port": 80, "Weight": 1, "Tags": [], "Ports": {}}]}
+ *                                          "Port": 80, "Weight": 1, "Tags": [], "Ports": {},
+ *                                          "Set": 7}],
+ *      "Sets": {"7": "BASE64"}}
+ *
+ * An instance that publishes a restriction has the hash of its routes in "Set". "Sets" has those
+ * routes, each encoded and with its length, so that the local routes get guards for them.
  *
  * Functions that take a reader run inside a read transaction. */
 #ifndef REGISTRY_ROUTES_ROUTE_FALLBACK_H_
@@ -12,10 +17,15 @@
 
 #include "registry/query/query.h"
 #include "registry/routes/route_json.h"
+#include "registry/routes/route_protect.h"
 
 #define ROUTE_FALLBACK_PREFIX "rollcall/fallback/"
 
-enum { ROUTE_FALLBACK_INSTANCES_MAX = 100, ROUTE_FALLBACK_BYTES_MAX = 32 * 1024 };
+enum {
+    ROUTE_FALLBACK_INSTANCES_MAX = 100,
+    ROUTE_FALLBACK_BYTES_MAX = 32 * 1024,      /* of the instances */
+    ROUTE_FALLBACK_SET_BYTES_MAX = 384 * 1024, /* the instances of further sets are omitted */
+};
 
 /* Appends the key of @service. */
 void route_fallback_key(struct buf *out, struct slice service);
@@ -38,8 +48,11 @@ struct route_fallback_instance {
     int32_t port;
     int32_t weight;
     struct rj_value tags; /* an array, or RJ_NULL */
+    uint64_t set;         /* the hash of its routes; 0 if it publishes no restriction */
 };
 
+/* Returns the stored value for @service, or an empty slice. */
+struct slice route_fallback_value(struct reg_reader *reader, struct slice service);
 /* Begins to read the stored fallback of @service. Returns false if it has none. */
 bool route_fallback_open(struct reg_reader *reader, struct slice service, struct rj_iter *out);
 /* Returns the next instance that has the tag @subset and the named @port, either of which may be
@@ -48,5 +61,10 @@ bool route_fallback_next(struct rj_iter *instances,
                          struct slice subset,
                          struct slice port,
                          struct route_fallback_instance *out);
+/* Fills the empty @sets from the stored @value. Their routes are in @routes, which must not change
+ * afterwards. It skips malformed sets, so their instances are not admitted. */
+void route_fallback_read_sets(struct slice value,
+                              struct route_list *routes,
+                              struct route_sets *sets);
 
 #endif

@@ -1,19 +1,16 @@
 #include "registry/routes/route_guard_order.h"
 
 #include "base/vector.h"
-#include "registry/routes/route_overlap.h"
+#include "registry/routes/route_strictness.h"
 
 /* ---- order ---- */
 
-bool guard_is_as_strict(const struct reg_route *a, const struct reg_route *b)
+/* A closed route has its own rules in the table, so only its other restrictions decide its order.
+ */
+static bool guard_is_stricter(struct reg_route a, struct reg_route b)
 {
-    struct slice scope;
-    for (struct rd it = reg_list_iter(b->scopes); reg_list_next(&it, &scope);) {
-        if (!reg_list_has(a->scopes, scope, false)) {
-            return false;
-        }
-    }
-    return a->auth == ROUTE_AUTH_REQUIRED || b->auth != ROUTE_AUTH_REQUIRED;
+    a.closure = b.closure = ROUTE_NOT_CLOSED;
+    return route_is_stricter(&a, &b);
 }
 
 static struct slice guard_gateway(const struct reg_route *route)
@@ -33,7 +30,7 @@ bool guard_is_promoted(const struct reg_route *route, const struct reg_route *br
 {
     return route->match == ROUTE_REGEX && broad->match == ROUTE_PREFIX &&
            route->priority == broad->priority && route_covers(broad, route) &&
-           !guard_is_as_strict(broad, route) && guard_is_as_strict(route, broad);
+           guard_is_stricter(*route, *broad);
 }
 
 bool guard_precedes(const struct reg_route *a, const struct reg_route *b)
@@ -41,16 +38,10 @@ bool guard_precedes(const struct reg_route *a, const struct reg_route *b)
     if (guard_is_promoted(a, b) || guard_is_promoted(b, a)) {
         return a->match == ROUTE_REGEX;
     }
-    if (reg_route_rank(a) != reg_route_rank(b)) {
-        return reg_route_rank(a) < reg_route_rank(b);
+    if (route_order_rank(a) != route_order_rank(b)) {
+        return route_order_rank(a) < route_order_rank(b);
     }
-    if ((a->source == ROUTE_BASE_PATH) != (b->source == ROUTE_BASE_PATH)) {
-        return b->source == ROUTE_BASE_PATH;
-    }
-    if (route_hosts_rank(a) != route_hosts_rank(b)) {
-        return route_hosts_rank(a) < route_hosts_rank(b);
-    }
-    return guard_is_as_strict(a, b) && !guard_is_as_strict(b, a);
+    return guard_is_stricter(*a, *b);
 }
 
 /* ---- common requests ---- */

@@ -1,12 +1,10 @@
-/* Compares two routes for route_guard.c: their order, and the paths that both match. Pure. The
+/* Compares two routes for route_protect.c: their order, and the paths that both match. Pure. The
  * results are replicated state. */
 #ifndef REGISTRY_ROUTES_ROUTE_GUARD_ORDER_H_
 #define REGISTRY_ROUTES_ROUTE_GUARD_ORDER_H_
 
 #include "registry/routes/route.h"
 
-/* Returns true if @a requires the authentication and the scopes of @b. */
-bool guard_is_as_strict(const struct reg_route *a, const struct reg_route *b);
 /* Returns true if @route is a regular expression that precedes the weaker prefix @broad, which
  * would otherwise hide it (api/gateways/rules/protection.c). */
 bool guard_is_promoted(const struct reg_route *route, const struct reg_route *broad);

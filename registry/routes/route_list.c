@@ -24,6 +24,11 @@ const struct reg_route *route_list_add(struct route_list *list, const struct reg
     return &list->routes.items[list->routes.len - 1];
 }
 
+void route_list_collect(void *list, const struct reg_route *route)
+{
+    (void)route_list_add(list, route); /* the list has the copy */
+}
+
 void route_list_pop(struct route_list *list)
 {
     assert(list->routes.len > 0);

@@ -2,9 +2,9 @@
  * that publish the same, which is most of them, are read once and counted. The candidates are
  * sorted by id with the winner first, and the winners compared with the rows that there are.
  *
- * Rows: T_ROUTES (registry/routes/route.c); T_ROUTE_ERRORS (service, number) -> service, where, text;
- * T_ROUTE_TOMBS: big endian index and sequence -> u64 index, service, id. The first of these, with
- * index and sequence 0, holds the index up to which deletions are forgotten. */
+ * Rows: T_ROUTES (registry/routes/route.c); T_ROUTE_ERRORS (service, number) -> service, where,
+ * text; T_ROUTE_TOMBS: big endian index and sequence -> u64 index, service, id. The first of these,
+ * with index and sequence 0, holds the index up to which deletions are forgotten. */
 #include "registry/routes/route_merge.h"
 
 #include <assert.h>
@@ -15,6 +15,8 @@
 #include "registry/core/index.h"
 #include "registry/gc/budget.h"
 #include "registry/gc/live.h"
+#include "registry/routes/route_admission.h"
+#include "registry/routes/route_forward.h"
 #include "registry/routes/route_merge_private.h"
 #include "registry/routes/route_publish.h"
 #include "registry/routes/route_publishers.h"
@@ -81,9 +83,14 @@ static void append_candidate(struct merge *m, const struct reg_route *r, struct 
 void merge_add_candidate_of_set(struct merge *m, const struct reg_route *r, uint32_t set)
 {
     merge_note_protection(m, r);
+    m->has_restrictions =
+        m->has_restrictions || (r->auth == ROUTE_AUTH_REQUIRED && r->source != ROUTE_KV);
+    m->has_moves = m->has_moves || route_moves(r);
     /* Instances that publish as many different things are noise. */
     if (m->candidates.len / sizeof(struct candidate) < CANDIDATES_MAX) {
         append_candidate(m, r, (struct candidate){.set = set});
+    } else {
+        sets_of(m)[set].is_withheld = true;
     }
 }
 
@@ -566,6 +573,11 @@ void route_merge(struct route_target *to, struct slice name)
     write_routes(&m, to, &out);
     must_have(&m.errors);
     write_errors(&m, to, &out);
+    if (!out.left) {
+        route_admission_delete(to->tx, name);
+    } else if (merge_store_admission(&m)) {
+        out.any = true;
+    }
     if (to->r != NULL && gc_has_lagged(to->r)) {
         out.content = out.content || out.left; /* route.c may have passed over what was not left */
         out.any = true;
@@ -589,4 +601,5 @@ void route_merge(struct route_target *to, struct slice name)
     buf_fini(&m.scratch);
     hash_map_fini(&m.passing);
     vector_fini(&m.previews);
+    vector_fini(&m.admitted);
 }

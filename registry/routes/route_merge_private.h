@@ -18,6 +18,7 @@ struct set {
     uint64_t created;
     uint32_t count;
     bool has_too_many; /* it has more routes than were read */
+    bool is_withheld;  /* a guard for it is missing (route_admission.h) */
 };
 
 /* One version of a route. Its positions refer to the text of the merge. */
@@ -61,6 +62,9 @@ struct merge {
     struct buf scratch;
     struct route_split split; /* without groups if the service has no valid one */
     VECTOR(struct route_preview) previews;
+    bool has_restrictions;     /* an instance publishes a protected or closed route */
+    bool has_moves;            /* a candidate has `strip` or `rewrite` */
+    VECTOR(uint64_t) admitted; /* the hashes of the protected fallback sets */
 };
 
 static inline void must_have(const struct buf *b)
@@ -98,6 +102,13 @@ bool merge_next_winner(struct merge *m, size_t *at, struct reg_route *out);
 /* Applies the split and the previews to the gathered candidates, and adds guards. This includes
  * merge_add_protection(), and leaves them sorted. Returns false if it has nothing to do. */
 bool merge_apply_release(struct merge *m);
+
+/* route_merge_guards.c */
+
+/* Returns true if the cluster has FEATURE_ROUTE_ADMISSION. */
+bool merge_admits(const struct merge *m);
+/* Stores the admitted sets of a service that has routes. Returns true if they have changed. */
+bool merge_store_admission(struct merge *m);
 
 /* route_versions.c. The candidates must be sorted, and stay sorted. */
 

@@ -54,6 +54,13 @@ unsigned route_hosts_rank(const struct reg_route *route)
     return rank;
 }
 
+uint64_t route_order_rank(const struct reg_route *route)
+{
+    /* A route from a base path yields to an equal route that was written on purpose. */
+    const uint64_t rank = reg_route_rank(route) << 1 | (route->source == ROUTE_BASE_PATH);
+    return rank << 8 | route_hosts_rank(route);
+}
+
 static bool overlap_list_covers(struct reg_list patterns, struct slice host)
 {
     struct slice pattern;

@@ -1,6 +1,6 @@
 /* Compares the requests of two routes. Pure.
  *
- * The merge uses these results (route_guard.c), so changing one needs a feature version. */
+ * The merge uses these results (route_protect.c), so changing one needs a feature version. */
 #ifndef REGISTRY_ROUTES_ROUTE_OVERLAP_H_
 #define REGISTRY_ROUTES_ROUTE_OVERLAP_H_
 
@@ -16,6 +16,9 @@ bool route_host_covers(struct slice pattern, struct slice host);
 unsigned route_host_rank(struct slice pattern);
 /* Returns the highest route_host_rank() of the hosts of @route. */
 unsigned route_hosts_rank(const struct reg_route *route);
+/* Returns the place of @route in the matching order, apart from its service and its restrictions.
+ * Lower comes first. */
+uint64_t route_order_rank(const struct reg_route *route);
 /* Returns true if @a matches every host that @b matches. */
 bool route_covers_hosts(const struct reg_route *a, const struct reg_route *b);
 /* Returns the methods of @route, with HEAD if it has GET. 0 means all. */

@@ -251,6 +251,13 @@ static void on_searched_error(void *arg, const char *where, const char *text)
     (void)text;
 }
 
+void route_publish_each(const struct reg_service *s,
+                        void (*visit)(void *arg, const struct reg_route *route),
+                        void *arg)
+{
+    route_publish(s, &(struct route_sink){visit, on_searched_error, arg});
+}
+
 void route_locate_path_list(const struct reg_service *s, struct buf *where)
 {
     struct path_list_search search = {{.source = ROUTE_META, .closes = true}, where};

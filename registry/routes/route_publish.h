@@ -12,6 +12,10 @@
 uint64_t route_published(const struct reg_service *s);
 /* Hand over its routes and errors. */
 void route_publish(const struct reg_service *s, const struct route_sink *to);
+/* Does the same, but ignores the errors. */
+void route_publish_each(const struct reg_service *s,
+                        void (*visit)(void *arg, const struct reg_route *route),
+                        void *arg);
 /* Writes "Meta KEY" to the empty @where, for the first key of @s that has plain paths, if any. */
 void route_locate_path_list(const struct reg_service *s, struct buf *where);
 

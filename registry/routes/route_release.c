@@ -6,9 +6,11 @@
 #include <stdio.h>
 
 #include "base/hash.h"
-#include "registry/routes/route_guard.h"
+#include "registry/routes/route_merge_guards.h"
 #include "registry/routes/route_merge_private.h"
 #include "registry/routes/route_overlap.h"
+
+enum { REMARK_STEPS_MAX = 4000000 };
 
 struct release {
     struct merge *merge;
@@ -17,19 +19,19 @@ struct release {
     struct buf text;
     VECTOR(struct candidate) candidates;
     VECTOR(struct reg_route) routes;
-    VECTOR(struct publisher) publishers;
     size_t n_sets;
-    int64_t steps_left;
+    struct merge_guards *guards;
 };
 
-static void release_init(struct release *release, struct merge *m)
+static void release_init(struct release *release, struct merge *m, struct merge_guards *guards)
 {
     const struct candidate *candidates = (const struct candidate *)(const void *)m->candidates.p;
     const size_t n = m->candidates.len / sizeof *candidates;
     *release = (struct release){.merge = m,
                                 .groups = {.to = m->to, .service = m->name, .split = &m->split},
                                 .n_sets = m->sets.len / sizeof(struct set),
-                                .steps_left = GUARD_STEPS_MAX};
+                                .guards = guards};
+    guards->groups = &release->groups;
     buf_add_slice(&release->text, buf_slice(&m->text));
     must_have(&release->text);
     bool has_memory = true;
@@ -43,15 +45,14 @@ static void release_init(struct release *release, struct merge *m)
             route_groups_add_tag(&release->groups, route.subset);
         }
     }
-    for (size_t first = 0, end = 0; first < n && has_memory; first = end) {
+    stored_must(has_memory ? 0 : E_NOMEM, "routes");
+    for (size_t first = 0, end = 0; first < n; first = end) {
         while (end < n && candidates[end].set == candidates[first].set) {
             end++;
         }
-        const struct publisher publisher = {sets_of(m)[candidates[first].set].hash,
-                                            &release->routes.items[first], end - first};
-        has_memory = publisher.hash == 0 || vector_push(&release->publishers, &publisher);
+        merge_guards_add_set(guards, candidates[first].set, &release->routes.items[first],
+                             end - first);
     }
-    stored_must(has_memory ? 0 : E_NOMEM, "routes");
     for (size_t i = 0; i < m->previews.len; i++) {
         route_groups_add_tag(&release->groups, slice_str(m->previews.items[i].tag));
     }
@@ -63,7 +64,6 @@ static void release_fini(struct release *release)
     buf_fini(&release->text);
     vector_fini(&release->candidates);
     vector_fini(&release->routes);
-    vector_fini(&release->publishers);
 }
 
 /* ---- choosing among some instances ---- */
@@ -169,16 +169,6 @@ static uint64_t release_production_group(struct release *release)
         group++;
     }
     return group;
-}
-
-static bool release_add_guards(struct release *release, struct route_list *list, bool is_preview)
-{
-    return route_guards_add(list, &(struct guard_input){.merge = release->merge,
-                                                        .groups = &release->groups,
-                                                        .publishers = release->publishers.items,
-                                                        .n_publishers = release->publishers.len,
-                                                        .ignores_hosts = is_preview,
-                                                        .steps_left = &release->steps_left});
 }
 
 /* Appends a closed route for a service whose guards may be incomplete. */
@@ -324,7 +314,7 @@ static void release_check_borrowed(struct release *release,
                                    const struct route_list *production,
                                    const struct route_list *copies)
 {
-    int64_t steps_left = GUARD_STEPS_MAX / PREVIEWS_MAX; /* apart from those of the guards */
+    int64_t steps_left = REMARK_STEPS_MAX / PREVIEWS_MAX; /* apart from those of the guards */
     for (size_t i = own->routes.len; i < copies->routes.len && steps_left > 0; i++) {
         const struct reg_route *route = &copies->routes.items[i];
         if (route->auth != ROUTE_AUTH_REQUIRED) {
@@ -359,7 +349,7 @@ static bool release_add_preview(struct release *release,
 
     release_copy_routes(&copies, preview, own, production, host);
     release_check_borrowed(release, own, production, &copies);
-    const bool fits = release_add_guards(release, &copies, true) &&
+    const bool fits = merge_guards_add(release->guards, &copies, true) &&
                       derived->routes.len + copies.routes.len <= PREVIEW_ROUTES_MAX;
     for (size_t i = 0; fits && i < copies.routes.len; i++) {
         copies.routes.items[i].hosts = host;
@@ -433,8 +423,8 @@ static void release_check_manual_preview(struct release *release,
                                          const struct route_list *list,
                                          const struct reg_route *preview)
 {
-    release->steps_left -= (int64_t)list->routes.len;
-    for (size_t i = 0; i < list->routes.len && release->steps_left > 0; i++) {
+    release->guards->steps_left -= (int64_t)list->routes.len;
+    for (size_t i = 0; i < list->routes.len && release->guards->steps_left > 0; i++) {
         const struct reg_route *route = &list->routes.items[i];
         if (route->subset.len > 0 || route->disabled || !route_paths_overlap(route, preview) ||
             !route_methods_overlap(route->methods, preview->methods)) {
@@ -445,7 +435,7 @@ static void release_check_manual_preview(struct release *release,
         const bool exposes = release_is_less_protected(preview, route);
         const char *exposure =
             preview->auth == ROUTE_AUTH_REQUIRED ? "lacks its scopes" : "is not protected";
-        release->steps_left -= diverts || exposes ? (int64_t)list->routes.len : 0;
+        release->guards->steps_left -= diverts || exposes ? (int64_t)list->routes.len : 0;
         if ((diverts || exposes) && !release_has_counterpart(list, preview, route)) {
             char text[ROUTE_PATH_MAX + 200];
             (void)snprintf(text, sizeof text,
@@ -481,23 +471,26 @@ static bool release_has_versions(const struct merge *m)
     return repeats_id;
 }
 
-static bool release_is_needed(const struct merge *m)
+static bool release_is_needed(const struct merge *m, const struct merge_guards *guards)
 {
-    return m->split.n_groups > 0 || m->previews.len > 0 ||
-           (m->has_protected && release_has_versions(m));
+    return m->split.n_groups > 0 || m->previews.len > 0 || guards->sets.len > 0 ||
+           (m->has_moves && merge_admits(m)) || (m->has_protected && release_has_versions(m));
 }
 
 bool merge_apply_release(struct merge *m)
 {
     must_have(&m->text);
-    if (!release_is_needed(m)) {
+    struct merge_guards guards;
+    merge_guards_init(&guards, m);
+    if (!release_is_needed(m, &guards)) {
+        merge_guards_finish(&guards);
         return false;
     }
     struct release release;
     struct route_list own[PREVIEWS_MAX] = {{.routes = {0}}};
     struct route_list production = {.routes = {0}};
     struct route_list derived = {.routes = {0}};
-    release_init(&release, m);
+    release_init(&release, m, &guards);
     const size_t n_previews = release_choose_for_previews(&release, own);
     if (m->split.n_groups > 0 || m->previews.len > 0) {
         release_select(&release, release_production_group(&release));
@@ -506,7 +499,7 @@ bool merge_apply_release(struct merge *m)
     release_choose(m, MERGE_TRIAL, &production);
 
     const size_t n_chosen = production.routes.len;
-    if (n_chosen > 0 && !release_add_guards(&release, &production, false)) {
+    if (n_chosen > 0 && !merge_guards_add(&guards, &production, false)) {
         release_close_open_routes(m, &production);
     }
     size_t n_served = 0;
@@ -535,6 +528,7 @@ bool merge_apply_release(struct merge *m)
     }
     route_list_fini(&production);
     route_list_fini(&derived);
+    merge_guards_finish(&guards);
     release_fini(&release);
     return true;
 }

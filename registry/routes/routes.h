@@ -8,7 +8,7 @@
  * - a version of a route replaces the current one only when one of its instances passes;
  * - a protected version stays while it is published, unless a higher revision has its match;
  * - instances without a share publish no route, and guards keep each instance's protection
- *   (route_release.c);
+ *   (route_release.c, route_protect.h);
  * - a route goes with the last instance that publishes it, unless a key defines it. */
 #ifndef REGISTRY_ROUTES_H_
 #define REGISTRY_ROUTES_H_

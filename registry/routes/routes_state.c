@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "registry/routes/routes.h"
 #include "registry/routes/routes_private.h"
 
 struct routes_state *routes_state_new(void)
@@ -30,6 +31,10 @@ void routes_begin_entry(struct reg *r)
 {
     r->routes->route_seq = 0;
     routes_expire_copy(r->routes);
+    if (r->feature_version == FEATURE_VERSION && tx_count(r->tx, T_ROUTES) > 0 &&
+        feature_upgrade_is_pending(feature_version_stored(r->tx))) {
+        routes_merge_all_later(r); /* this entry finalizes an upgrade */
+    }
 }
 
 struct name_set *routes_pending(struct reg *r)

@@ -81,6 +81,12 @@ static void read_fallback(struct slice bytes)
 {
     struct rj_value list;
     struct route_fallback_instance instance;
+    struct route_list routes = {.routes = {0}};
+    struct route_sets sets = {0};
+    route_fallback_read_sets(bytes, &routes, &sets);
+    assert(sets.len <= ROUTE_FALLBACK_INSTANCES_MAX);
+    route_list_fini(&routes);
+    vector_fini(&sets);
     if (!rj_member(bytes, "Instances", &list) || list.type != RJ_ARRAY) {
         return;
     }

@@ -107,12 +107,17 @@ void format_add_address(struct buf *b, const struct route_backend *backend)
 void format_add_domain(struct buf *b, const struct planned_upstream *u)
 {
     buf_add_str(b, "service");
+    format_add_qualifiers(b, u);
+}
+
+void format_add_qualifiers(struct buf *b, const struct planned_upstream *u)
+{
     if (u->port.len > 0) {
         buf_add_char(b, '.');
         route_name(b, u->port);
         buf_add_str(b, ".port");
     }
-    buf_add_str(b, ".consul");
+    buf_add_str(b, u->discovers_open ? ".open.routes.consul" : ".consul");
 }
 
 void format_add_srv_labels(struct buf *b, const struct planned_upstream *u)

@@ -89,6 +89,8 @@ void format_shorten(struct buf *b, size_t max);
 void format_add_address(struct buf *b, const struct route_backend *backend);
 /* Appends "service[.PORT.port].consul", the DNS domain that contains the service of @u. */
 void format_add_domain(struct buf *b, const struct planned_upstream *u);
+/* Appends the part of that domain after "service". */
+void format_add_qualifiers(struct buf *b, const struct planned_upstream *u);
 /* Appends "_SERVICE._TAG", the first labels of the SRV records of @u. */
 void format_add_srv_labels(struct buf *b, const struct planned_upstream *u);
 /* Appends the scopes of @route, with spaces between them. */

@@ -10,6 +10,7 @@
 #include "api/gateways/route_zone.h"
 #include "api/gateways/split_state.h"
 #include "registry/query/visibility.h"
+#include "registry/routes/route_admission.h"
 
 static const struct route_format formats[] = {
     {"apisix-json", apisix_render_json, FORMAT_ADMIN_LAYOUT | FORMAT_DECODES_SLASH,
@@ -82,6 +83,22 @@ bool format_lists_instances(const char *name, const char *endpoints)
                                                  : (format->flags & FORMAT_INLINE) != 0));
 }
 
+/* Returns a selected service that is listed because an instance publishes a restriction, or NULL.
+ */
+static const char *format_find_protected(struct api_req *r, const struct route_query *query)
+{
+    const struct route_table *table = route_table(r);
+    for (unsigned i = 0; table != NULL && i < table->n_services; i++) {
+        const struct slice service = table->services[i];
+        if ((query->service.len == 0 || slice_ieq(query->service, service)) &&
+            acl_may(r->acl, ACL_SERVICE, service, ACL_READ) &&
+            route_admission_read(r->reader, service).has_restrictions) {
+            return handler_printf(r, "%.*s", SLICE_ARGS(service));
+        }
+    }
+    return NULL;
+}
+
 /* Sets the watch keys and the status of a request whose parameters are valid. */
 static void format_find_resource(struct api_req *r,
                                  struct api_resource *res,
@@ -93,8 +110,11 @@ static void format_find_resource(struct api_req *r,
     const struct split_use splits = (format->flags & FORMAT_NO_GATEWAY) == 0
                                         ? split_use_of(r, query)
                                         : (struct split_use){.service = NULL};
+    const bool discovers = !options->is_inline && (format->flags & FORMAT_NO_GATEWAY) == 0;
+    const char *listed =
+        splits.service == NULL && discovers ? format_find_protected(r, query) : splits.service;
     const bool with_instances =
-        query->passing || options->is_inline || has_policy || splits.service != NULL;
+        query->passing || options->is_inline || has_policy || listed != NULL;
     res->content_type = format->content_type;
     route_resource(r, res, with_instances);
     if (options->has_zone ||
@@ -111,17 +131,18 @@ static void format_find_resource(struct api_req *r,
     res->error = has_policy && splits.error == NULL ? route_policy_error(r) : splits.error;
     res->status = res->error != NULL ? 500 : 200;
     res->private_body = !reg_instances_are_all_visible(r->acl);
-    if (splits.service != NULL && !options->is_inline && !split_sees_all_nodes(r)) {
+    if (listed != NULL && discovers && !split_sees_all_nodes(r)) {
         api_suggest_rule(
             r, &(struct acl_rule){.resource = ACL_NODE, .prefix = true, .access = ACL_READ});
-        (void)
-            api_find_allowed(/* it sets the status */
-                             res,
-                             handler_printf(
-                                 r,
-                                 "Permission denied: %s has a traffic split, so the configuration "
-                                 "lists its instances. Give the token node:read for all nodes",
-                                 splits.service));
+        (void)api_find_allowed(/* it sets the status */
+                               res,
+                               handler_printf(
+                                   r,
+                                   "Permission denied: %s has %s, so the configuration "
+                                   "lists its instances. Give the token node:read for all nodes",
+                                   listed,
+                                   splits.service != NULL ? "a traffic split"
+                                                          : "a protected route"));
         return;
     }
     const struct route_access access = route_access_check(r, table, with_instances);

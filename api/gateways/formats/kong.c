@@ -222,10 +222,7 @@ static struct buf *kong_dns_name(struct gateway_plan *plan, const struct planned
 {
     struct buf *b = format_scratch(plan);
     format_add_srv_labels(b, u);
-    if (u->port.len > 0) {
-        buf_printf(b, ".%.*s.port", SLICE_ARGS(u->port));
-    }
-    buf_add_str(b, ".consul");
+    format_add_qualifiers(b, u);
     route_zone_report_dns(plan, u);
     format_lossy_if(plan, u->selects, LOSSY_SUBSET);
     format_lossy_if(plan, u->settings->upstream.type == RJ_OBJECT, LOSSY_UPSTREAM);

@@ -146,10 +146,3 @@ bool route_add_encoded_slashes(struct reg_route *route, size_t exact, struct buf
     route->path = buf_slice(storage);
     return true;
 }
-
-bool route_can_strip(const struct reg_route *route)
-{
-    const size_t length = route->strip.len;
-    return slice_starts(route->path, route->strip) &&
-           (length == route->path.len || route->path.p[length] == '/');
-}

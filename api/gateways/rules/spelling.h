@@ -2,7 +2,7 @@
 #ifndef API_GATEWAYS_RULES_SPELLING_H_
 #define API_GATEWAYS_RULES_SPELLING_H_
 
-#include "registry/routes/route.h"
+#include "registry/routes/route_forward.h"
 
 /* Makes @route match its paths with or without a final slash, and, after the first @exact bytes, in
  * any letter case and with ";NAME=VALUE" after a segment. It also adds HEAD to GET. Gateways index
@@ -12,7 +12,5 @@ void route_add_spellings(struct reg_route *route, size_t exact, struct buf *stor
 /* Lets the parameters of @route span segments, as a parameter with an encoded slash does in a
  * decoded path. Returns false, and leaves @route unchanged, if it has no parameter. */
 bool route_add_encoded_slashes(struct reg_route *route, size_t exact, struct buf *storage);
-/* Returns true if the path of @route starts with the literal segments of its `strip`. */
-bool route_can_strip(const struct reg_route *route);
 
 #endif

@@ -143,3 +143,22 @@ def test_a_tag_with_no_share_never_serves_in_either_datacenter(server, option):
     second.output("routes", "split", *option, "web", "stable=50", "canary=50", "old=0")
     local.output("routes", "split", *option, "-force", "web", "stable=50", "old=50", "canary=0")
     wait_listed(local, ["10.2.0.1"])
+
+
+def test_a_fallback_instance_gets_the_protection_that_it_publishes(server):
+    local = server(config=settings("dc1", **fallback_to("dc2")))
+    second = server(config=settings("dc2", local))
+    wait_federated(local, second)
+
+    def needs_login():
+        return local.get("/v1/routes/match?path=/web/admin/x")["Route"]["Auth"] == "required"
+
+    set_health(second, "10.2.0.1", "passing", route="/web/*; /web/admin/* auth=required")
+    set_health(local, "10.1.0.1", "critical")
+    held = [{"Service": "web", "Routes": local.get("/v1/routes")}]
+    wait_listed(local, ["10.2.0.1"])
+    assert needs_login()
+    assert "/web/admin/" in local.request("POST", "/v1/routes/render/nginx", held).text
+
+    set_health(local, "10.1.0.1", "passing")
+    until("the removal of the guard", lambda: not needs_login())

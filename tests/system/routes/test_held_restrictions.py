@@ -56,11 +56,13 @@ CASES = {
     ),
     "a regex": (["/*"], ["/*", "~/a/[0-9]+ auth=required"], {"/a/x": OPEN, "/a/1": PROTECTED}),
     "a closed route": (["/*"], ["/admin/* auht=required"], {"/": OPEN, "/admin/x": DENIED}),
-    "below an added route": (
+    "a parameter": (
         ["/a/b/*"],
         ["/a/b/*", "/a/{id}/x auth=required", "/a/c/x scopes=x"],
-        {"/a/b/x": PROTECTED, "/a/c/x": Outcome(WEB, PROTECTED.needs | {"x"})},
+        {"/a/b/x": PROTECTED, "/a/c/x": DENIED},
     ),
+    "another spelling": (["/a", "/B/*"], ["/a/* auth=true", "/b/* auth=true"], {"/a": PROTECTED, "/B/x": PROTECTED}),
+    "strip": (["/f/* strip=/f"], ["/a/* auth=true"], {"/f/x": OPEN, "/f/a/x": PROTECTED}),
     "a new open route": (["/a"], ["/a", "/b", "/c auth=required"], {"/b": DENIED, "/c": DENIED}),
 }
 
