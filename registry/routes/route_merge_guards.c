@@ -10,6 +10,7 @@
 #include "registry/routes/route_admission.h"
 #include "registry/routes/route_fallback.h"
 #include "registry/routes/route_merge_private.h"
+#include "registry/routes/route_overlap.h"
 
 enum {
     UNFINALIZED_STEPS_MAX = 4000000,
@@ -86,15 +87,21 @@ static bool guards_have_live_instance(struct merge_guards *guards, const struct 
     return is_live;
 }
 
+/* A guard for forwarded paths is permanent, and needs no attention while its route has other paths.
+ */
 static void guards_report(struct merge_guards *guards, const struct route_guard *added)
 {
     const struct reg_route *protection = added->protection;
     const char *star = protection->match == ROUTE_PREFIX ? "*" : "";
+    const struct reg_route *weaker = &guards->table->routes.items[added->position];
     char text[ROUTE_PATH_MAX + 200];
+    if (added->is_forwarded && !route_covers_path(added->guard, weaker)) {
+        return;
+    }
     if (added->is_forwarded) {
         (void)snprintf(text, sizeof text,
-                       "after strip and rewrite, the route reaches the same paths as %.*s%s, so "
-                       "that protection applies to them; to leave them open, pin the route",
+                       "after strip and rewrite, the route leads to the paths of %.*s%s, so that "
+                       "protection applies to it; to leave it open, pin the route",
                        SLICE_ARGS(protection->path), star);
     } else {
         (void)snprintf(text, sizeof text,
@@ -103,8 +110,7 @@ static void guards_report(struct merge_guards *guards, const struct route_guard 
                        SLICE_ARGS(protection->path), star);
     }
     if (guards->n_remarks++ < REMARKS_MAX) {
-        merge_add_remark(guards->merge, guards->table->routes.items[added->position].id,
-                         added->guard->source, text);
+        merge_add_remark(guards->merge, weaker->id, added->guard->source, text);
     }
 }
 

@@ -53,7 +53,8 @@ def test_forwarded_path_keeps_its_protection(node, case):
     lines, protected, open_paths = CASES[case]
     publish(node, lines)
     assert [path for path in protected + open_paths if is_protected(node, path)] == protected
-    assert ("pin the route" in str(node.get("/v1/routes/errors"))) == bool(protected)
+    is_alias = case in ("rewrite", "an open alias")  # nothing remains of the open route
+    assert ("pin the route" in str(node.get("/v1/routes/errors"))) == is_alias
 
 
 def test_a_pin_is_protected_and_can_open_an_alias(server):

@@ -102,7 +102,7 @@ def test_the_status_counts_a_guard_beside_a_rejected_route(server):
     assert "another version" in cause()
     start(node, "v2", *new, "FETCH /nowhere", revision=2)
     until("the rejected route", lambda: "was rejected" in cause())
-    assert "1 of 3 errors" in cause()
+    assert "1 of 2 errors" in cause()
 
 
 @pytest.mark.parametrize("case", GUARDS)

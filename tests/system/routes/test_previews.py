@@ -19,7 +19,8 @@ def test_preview_has_every_path_and_its_protection(server):
     node.put("/v1/routes/service/shop/pinned", "/ops/* host=shop.test scopes=ops")
     production = node.get("/v1/routes")
 
-    assert f"shop {HOST} green 7 1" in preview(node, "shop", "green", HOST.upper())
+    assert f"shop {HOST} green 9 1" in preview(node, "shop", "green", HOST.upper())
+    assert served(node, "/api/ops/x", HOST) == "login ops green"
     paths = ("/x", "/api/x", "/top/x", "/old/x", "/ops/x")
     results = ["green", "green", "green", "login green", "login ops green"]
     assert [served(node, path, HOST) for path in paths] == results
