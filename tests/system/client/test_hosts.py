@@ -104,6 +104,16 @@ def test_library_probes_the_address_of_its_node(network, program):
     assert instances(node)[0]["Service"]["Address"] == ""
 
 
+def test_library_keeps_the_advertised_address_of_a_server_behind_nat(network, program):
+    public, host = network.add_host(), network.add_namespace()
+    node = network.server(config={"advertise_addr": public}, host=host)
+    env = {"CONSUL_HTTP_ADDR": f"127.0.0.1:{node.http_port}", "FIND_ADDRESS": "1"}
+    options = {"stdin": subprocess.PIPE, "prefix": network.inside(host)}
+    program("client-lifecycle", "serve", 0, env={**env, "CHECK_URL": "/"}, **options)
+    (entry,) = until("the instance", lambda: instances(node))
+    assert (entry["Node"]["Address"], entry["Service"]["Address"]) == (public, "")
+
+
 def test_successor_wins_although_the_predecessors_clock_was_ahead(server, program):
     service = Service(program, server())
     future = "4000000000000000000-00000000"

@@ -9,7 +9,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.support.harness import until
+from tests.support.harness import TIMEOUT_S, until
 
 pytestmark = pytest.mark.ci
 CONFIG = {"reconnect_timeout": "10s"}
@@ -98,6 +98,20 @@ def test_only_stale_entries_are_removed(network, listen):
     assert node.request("PUT", "/v1/agent/service/deregister/refused", source=old).status == 404
     assert node.cli("services", "deregister", "-id=refused").returncode == 0
     assert addresses(node, "refused") == []
+
+
+def test_grace_period_begins_when_the_successor_responds(network, listen):
+    node = network.server(config=CONFIG)
+    old, new = (network.add_host() for _ in range(2))
+    listen(new, OPEN)
+    for name, port in (("late", CLOSED), ("prompt", OPEN)):
+        register(node, name, old, 0, Check={"TTL": "1s"})
+        register(node, name, new, port)
+    until("the removal", lambda: addresses(node, "prompt") == [new])
+    successor = listen(new, CLOSED)
+    successor.settimeout(TIMEOUT_S)
+    for _ in range(2):  # no probe would follow a removal at the first response
+        successor.accept()[0].close()
 
 
 @pytest.mark.long

@@ -147,6 +147,14 @@ static void other_targets_are_kept(void **state)
     assert_target("", "local", "", "'TCP':':80'", ":80");
 }
 
+/* The name can select a virtual host. */
+static void a_client_that_sets_its_address_keeps_host_names(void **state)
+{
+    (void)state;
+    assert_target(POD, "web-pod-0", "10.1.0.7", "'HTTP':'http://pod-0:81/'", "http://pod-0:81/");
+    assert_target(POD, "web-pod-0", "10.1.0.7", "'TCP':'only-host:80'", "only-host:80");
+}
+
 static void a_dependency_on_the_same_port_is_kept(void **state)
 {
     (void)state;
@@ -194,8 +202,11 @@ static void unknown_client_addresses_are_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(local_targets_are_rewritten),           TEST(other_targets_are_kept),
-        TEST(a_dependency_on_the_same_port_is_kept), TEST(ipv6_clients_get_brackets_unless_mapped),
+        TEST(local_targets_are_rewritten),
+        TEST(other_targets_are_kept),
+        TEST(a_dependency_on_the_same_port_is_kept),
+        TEST(ipv6_clients_get_brackets_unless_mapped),
+        TEST(a_client_that_sets_its_address_keeps_host_names),
         TEST(unknown_client_addresses_are_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -43,6 +43,8 @@ static void services_are_refused_with_consuls_texts(void **state)
         {"{\"ID\":\"only-id\"}", 400, "Missing service name"},
         {"{\"Name\":\"a\",\"Address\":\"0.0.0.0\"}", 400, "Invalid service address"},
         {"{\"Name\":\"a\",\"Address\":\"::\"}", 400, "Invalid service address"},
+        {"{\"Name\":\"a\",\"Address\":\"http://0.0.0.0:80\"}", 400, "Invalid service address"},
+        {"{\"Name\":\"a\",\"Address\":\"grpc://[::]:80\"}", 400, "Invalid service address"},
         {"{\"Name\":\"a\",\"Meta\":{\"bad key!\":\"v\"}}", 400,
          "Invalid Service Meta: Couldn't load metadata pair ('bad key!', 'v'): Key contains "
          "invalid characters"},

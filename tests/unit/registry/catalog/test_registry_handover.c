@@ -244,6 +244,22 @@ static void maintenance_moves_but_a_check_that_is_no_longer_defined_does_not(voi
     assert_int_equal(status_of("server", "_service_maintenance:web"), REG_CRITICAL);
 }
 
+static void maintenance_moves_to_an_agent_that_already_has_the_id(void **state)
+{
+    (void)state;
+    struct instance on_other_port = on_agent;
+    on_other_port.port = 81;
+    add(on_other_port, "passing");
+    add(on_server, "passing");
+    add_check("server", (struct reg_check){.check_id = SLICE_LIT("_service_maintenance:web"),
+                                           .service_id = SLICE_LIT("web"),
+                                           .origin = REG_ORIGIN_AGENT});
+    assert_int_not_equal(created(on_agent), 0);
+    add(on_agent, "passing");
+    assert_int_equal(created(on_server), 0);
+    assert_int_equal(status_of("host", "_service_maintenance:web"), REG_CRITICAL);
+}
+
 static void the_catalog_can_set_the_status_of_an_agents_check(void **state)
 {
     (void)state;
@@ -266,6 +282,7 @@ int main(void)
         TEST(different_instances_stay),
         TEST(two_agents_keep_their_instances_at_one_address),
         TEST(maintenance_moves_but_a_check_that_is_no_longer_defined_does_not),
+        TEST(maintenance_moves_to_an_agent_that_already_has_the_id),
         TEST(the_catalog_can_set_the_status_of_an_agents_check),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
