@@ -304,6 +304,7 @@ int gateway_plan_build(struct gateway_plan *plan,
     *plan = (struct gateway_plan){
         .format = format,
         .options = *options,
+        .table = table,
         .knows_instances = options->is_inline || (has_policy && api_reads_any(r, ACL_NODE)),
         .dns_records_max = plan_dns_records_max(r->server->dns_settings),
         .reader = r->reader,

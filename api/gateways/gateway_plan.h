@@ -65,6 +65,7 @@ struct planned_route {
 struct gateway_plan {
     const struct route_format *format;
     struct render_options options;
+    const struct route_table *table;
     struct planned_route *routes;
     unsigned n_routes;
     struct planned_upstream **upstreams; /* in the order of their first routes */
