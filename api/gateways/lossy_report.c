@@ -15,8 +15,8 @@ static const char *const feature_names[LOSSY_FEATURES] = {
     [LOSSY_PORT] = "port",         [LOSSY_PRIORITY] = "priority", [LOSSY_RATE_LIMIT] = "rate_limit",
     [LOSSY_REGEX] = "regex",       [LOSSY_SCHEME] = "scheme",     [LOSSY_SCOPES] = "scopes",
     [LOSSY_SPLIT] = "split",       [LOSSY_SUBSET] = "subset",     [LOSSY_TIMEOUT] = "timeout",
-    [LOSSY_TLS_NAME] = "tls_name", [LOSSY_UPSTREAM] = "upstream", [LOSSY_VERIFY] = "verify",
-    [LOSSY_WEIGHT] = "weight",     [LOSSY_WITHHELD] = "withheld", [LOSSY_ZONE] = "zone",
+    [LOSSY_TLS_NAME] = "tls_name", [LOSSY_UPSTREAM] = "upstream", [LOSSY_WEIGHT] = "weight",
+    [LOSSY_WITHHELD] = "withheld", [LOSSY_ZONE] = "zone",
 };
 static_assert(LOSSY_FEATURES <= 32, "each feature has a bit in lossy_report.features");
 

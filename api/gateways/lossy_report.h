@@ -27,7 +27,6 @@ enum lossy_feature {
     LOSSY_TIMEOUT,
     LOSSY_TLS_NAME,
     LOSSY_UPSTREAM,
-    LOSSY_VERIFY,
     LOSSY_WEIGHT,
     LOSSY_WITHHELD,
     LOSSY_ZONE,

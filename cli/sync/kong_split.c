@@ -214,6 +214,7 @@ static int plugin_sets_init(const struct split *s, const json_t *entity, struct 
     for (size_t i = 0; rc == 0 && i < json_array_size(list); i++) {
         json_t *plugin = json_array_get(list, i);
         const char *name = json_string_value(json_object_get(plugin, "name"));
+        (void)json_object_del(plugin, "instance_name"); /* unique in Kong, but variants copy it */
         json_t *set = name != NULL && kong_is_access_plugin(name) ? sets->access : sets->others;
         if (name == NULL || json_object_get(set, name) != NULL) {
             rc = err_set(s->e, E_INVAL, "each plugin of %.200s needs a different \"name\"",

@@ -426,6 +426,21 @@ static int apisix_write_member(const struct admin_api *api,
     return admin_api_call(api, "PUT", base, NULL, e, ADMIN "%s", key);
 }
 
+/* Return a new upstream that connects like @wanted, without its other settings, or NULL. */
+static json_t *apisix_plain_upstream(const struct admin_api *api, const json_t *wanted)
+{
+    json_t *plain = json_pack("{sssO*s{ss}}", "type", "roundrobin", "scheme",
+                              json_object_get(wanted, "scheme"), "labels", OWNER_LABEL, api->owner);
+    if (json_is_true(json_object_get(json_object_get(wanted, "tls"), "verify")) &&
+        json_object_update_new(
+            plain, json_pack("{s{sb}sssO*}", "tls", "verify", true, "pass_host", "rewrite",
+                             "upstream_host", json_object_get(wanted, "upstream_host"))) != 0) {
+        json_decref(plain);
+        return NULL;
+    }
+    return plain;
+}
+
 /* Limit the harm of a rejected write. An upstream still gets its instances, a route still follows
  * its service to another upstream, and a protected route does not stay open. */
 static int apisix_after_rejection(const struct admin_api *api,
@@ -435,10 +450,7 @@ static int apisix_after_rejection(const struct admin_api *api,
                                   struct errmsg *e)
 {
     if (!apisix_is_route(key)) {
-        json_t *base = stored != NULL ? json_incref(stored)
-                                      : json_pack("{sssO*s{ss}}", "type", "roundrobin", "scheme",
-                                                  json_object_get(wanted, "scheme"), "labels",
-                                                  OWNER_LABEL, api->owner);
+        json_t *base = stored != NULL ? json_incref(stored) : apisix_plain_upstream(api, wanted);
         const int rc = apisix_write_member(api, key, "nodes", wanted, base, e);
         json_decref(base);
         return rc;

@@ -5,7 +5,8 @@
  * condition in `vars`. This works with all of its routers, unless a route has hosts.
  *
  * APISIX ignores a route that it cannot load, and a broader route then gets its requests. A guard
- * route therefore follows each protected route and, in a file, each route with user settings. */
+ * route therefore follows each route with a filter and, in a file, each route with user settings.
+ */
 #include "api/gateways/formats/common.h"
 #include "api/gateways/formats/reserved_headers.h"
 #include "api/gateways/formats/route_front.h"
@@ -14,6 +15,9 @@
 #include "base/net/ip.h"
 
 enum { ID_MAX = 64, SERVICE_NAME_MAX = 256, LABELS_MAX = 16, LABEL_VALUE_MAX = 64 };
+
+/* Earlier versions ignore a setting. The number is 1000 * MAJOR + MINOR. */
+enum { VERSION_SESSION_SCOPES = 3018, VERSION_TLS_VERIFY = 3019 };
 
 /* ---- matching ---- */
 
@@ -204,8 +208,15 @@ static bool apisix_is_scope_setting(struct slice name)
     return slice_is(name, "required_scopes") || slice_is(name, "bearer_only");
 }
 
+/* Sessions need VERSION_SESSION_SCOPES, so a configuration of openid-connect must request them. */
+static bool apisix_allows_sessions(const struct rj_value *config)
+{
+    struct rj_value value;
+    return rj_member(config->raw, "bearer_only", &value) && slice_is(value.raw, "false");
+}
+
 /* Writes the members of @config, a configuration of openid-connect, with additional required
- * scopes. Sessions are disabled, because version 3.14 checks only the scopes of bearer tokens. */
+ * scopes. */
 static void apisix_put_openid_connect(struct json *j,
                                       const struct reg_route *route,
                                       const struct rj_value *config)
@@ -214,7 +225,7 @@ static void apisix_put_openid_connect(struct json *j,
     struct rj_value item;
     struct slice text;
     route_settings_put(j, config, apisix_is_scope_setting);
-    json_emit(j, "bearer_only:true,required_scopes:[");
+    json_emit(j, "bearer_only:?,required_scopes:[", J_BOOL(!apisix_allows_sessions(config)));
     if (rj_member(config->raw, "required_scopes", &required) && required.type == RJ_ARRAY) {
         for (struct rj_iter it = rj_iter(&required); rj_next(&it, &text, &item);) {
             json_raw(j, item.raw);
@@ -274,30 +285,57 @@ static void apisix_put_plugins(const struct gateway_plan *plan, struct json *j, 
     }
 }
 
-/* APISIX 3.14 serves a route without its unknown or disabled plugins. The filter then leaves the
- * requests to the guard route. render_options_parse() allows no quotes or backslashes in @plugin.
- */
-static void apisix_require_plugin(const struct gateway_plan *plan,
-                                  struct json *j,
-                                  struct slice plugin)
+/* Returns the first version that applies the scopes and the verification of a route, or 0. */
+static unsigned apisix_needed_version(const struct gateway_plan *plan, unsigned i)
 {
-    buf_printf(format_scratch(plan),
-               "function() return require('apisix.plugin').get('%.*s') ~= nil end",
-               SLICE_ARGS(plugin));
-    json_emit(j, "filter_func:?", J(plan->scratch));
+    const struct rj_value policy = format_policy_plugins(plan, i);
+    const struct rj_value pinned =
+        format_pinned_plugins(plan->routes[i].route, "apisix", RJ_OBJECT);
+    struct rj_value config;
+    if (format_verifies(plan->routes[i].upstream) && !format_denies(plan, i)) {
+        return VERSION_TLS_VERIFY;
+    }
+    const bool has_sessions = apisix_applies_scopes(plan, i) &&
+                              slice_is(plan->options.auth_by, "openid-connect") &&
+                              (rj_member(pinned.raw, "openid-connect", &config) ||
+                               rj_member(policy.raw, "openid-connect", &config)) &&
+                              apisix_allows_sessions(&config);
+    return has_sessions ? VERSION_SESSION_SCOPES : 0;
 }
 
-/* An older plugin ignores the setting that has the scopes. The filter then leaves the requests to
- * the guard route. */
-static void apisix_require_scopes_setting(const struct gateway_plan *plan, struct json *j)
+static bool apisix_has_filter(const struct gateway_plan *plan, unsigned i)
 {
-    buf_printf(
-        format_scratch(plan),
-        "function() local p = require('apisix.plugin').get('%.*s') "
-        "return p ~= nil and p.schema.properties.%s ~= nil end",
-        SLICE_ARGS(plan->options.auth_by),
-        slice_is(plan->options.auth_by, "forward-auth") ? "extra_headers" : "required_scopes");
-    json_emit(j, "filter_func:?", J(plan->scratch));
+    return format_protects(plan, i) || format_verifies(plan->routes[i].upstream);
+}
+
+/* APISIX ignores a setting that its version lacks, and 3.14 also an unknown or disabled plugin. The
+ * filter then leaves the requests to the guard route. render_options_parse() allows no quotes or
+ * backslashes in ?auth_by=. */
+static void apisix_put_filter(const struct gateway_plan *plan, struct json *j, unsigned i)
+{
+    const unsigned version = apisix_needed_version(plan, i);
+    const struct slice plugin =
+        format_denies(plan, i) ? SLICE_LIT("fault-injection") : plan->options.auth_by;
+    struct buf *b = format_scratch(plan);
+    buf_add_str(b, "function() ");
+    if (version != 0) {
+        buf_printf(b,
+                   "local a, b = require('apisix.core.version').VERSION:match('(%%d+)%%.(%%d+)') "
+                   "if a * 1000 + b < %u then return false end ",
+                   version);
+    }
+    if (apisix_applies_scopes(plan, i)) {
+        buf_printf(b,
+                   "local p = require('apisix.plugin').get('%.*s') "
+                   "return p ~= nil and p.schema.properties.%s ~= nil end",
+                   SLICE_ARGS(plugin),
+                   slice_is(plugin, "forward-auth") ? "extra_headers" : "required_scopes");
+    } else if (format_protects(plan, i)) {
+        buf_printf(b, "return require('apisix.plugin').get('%.*s') ~= nil end", SLICE_ARGS(plugin));
+    } else {
+        buf_add_str(b, "return true end");
+    }
+    json_emit(j, "filter_func:?", J(b));
 }
 
 /* ---- upstreams ---- */
@@ -321,30 +359,57 @@ static bool apisix_uses_discovery(const struct gateway_plan *plan, const struct 
     return is_valid_name && !gateway_plan_lists(plan, u) && (finds_all || !plan->knows_instances);
 }
 
+/* APISIX keeps only the last weight of a repeated address. It uses a node with the priority -1 when
+ * all others have failed. */
 static void apisix_put_nodes(const struct gateway_plan *plan,
                              struct json *j,
-                             const struct planned_upstream *u)
+                             const struct route_backend *backends,
+                             unsigned n,
+                             bool are_backups)
 {
-    json_emit(j, "nodes:[");
-    for (unsigned i = 0; i < u->n_backends + u->n_backups; i++) {
-        const struct route_backend *backend = &u->backends[i];
-        struct slice host = backend->address;
+    const struct route_backend *nodes = format_merge_backends(plan, backends, &n);
+    for (unsigned i = 0; i < n; i++) {
+        struct slice host = nodes[i].address;
         if (memchr(host.p, ':', host.len) != NULL) { /* version 3.15 requires the brackets */
             buf_printf(format_scratch(plan), "[%.*s]", SLICE_ARGS(host));
             host = buf_slice(plan->scratch);
         }
-        json_emit(j, "{host:?,port:?,weight:?", J(host), J(backend->port), J(backend->weight));
-        if (i >= u->n_backends) {
-            json_emit(j, "priority:-1"); /* used when all nodes of priority 0 have failed */
+        json_emit(j, "{host:?,port:?,weight:?", J(host), J(nodes[i].port), J(nodes[i].weight));
+        if (are_backups) {
+            json_emit(j, "priority:-1");
         }
         json_obj_end(j);
     }
-    json_arr_end(j);
 }
 
-static bool apisix_is_timeout(struct slice name)
+static bool apisix_is_merged_setting(struct slice name)
 {
-    return slice_is(name, "timeout");
+    return slice_is(name, "timeout") || slice_is(name, "tls");
+}
+
+/* APISIX verifies a certificate against the Host header, which a client must not choose. */
+static void apisix_put_tls(struct gateway_plan *plan,
+                           struct json *j,
+                           const struct planned_upstream *u)
+{
+    const struct rj_value *policy = &u->settings->upstream;
+    struct rj_value tls;
+    const bool has_tls = rj_member(policy->raw, "tls", &tls);
+    if (!format_verifies(u)) {
+        if (has_tls) {
+            json_emit(j, "tls:?", J_RAW(tls.raw));
+        }
+        return;
+    }
+    json_key(j, "tls");
+    route_settings_put_merged(j, SLICE_LIT("{\"verify\":true}"),
+                              has_tls && tls.type == RJ_OBJECT ? tls.raw : SLICE_LIT("{}"));
+    if (!route_settings_has(policy, "pass_host")) {
+        json_emit(j, "pass_host:'rewrite'");
+    }
+    if (!route_settings_has(policy, "upstream_host")) {
+        json_emit(j, "upstream_host:?", J(route_tls_common_name(plan, u)));
+    }
 }
 
 /* Writes the members of an upstream that are equal for all of its routes. */
@@ -357,10 +422,15 @@ static void apisix_put_upstream_members(struct gateway_plan *plan,
     }
     format_report_balancer(plan, u, "type", "roundrobin");
     json_emit(j, "scheme:?", J(route_scheme_names[u->scheme]));
-    route_settings_put(j, &u->settings->upstream, apisix_is_timeout);
-    format_lossy_if(plan, u->scheme == ROUTE_HTTPS && !u->verify_none, LOSSY_VERIFY);
+    route_settings_put(j, &u->settings->upstream, apisix_is_merged_setting);
+    apisix_put_tls(plan, j, u);
     if (!apisix_uses_discovery(plan, u)) {
-        apisix_put_nodes(plan, j, u);
+        json_emit(j, "nodes:[");
+        apisix_put_nodes(plan, j, u->backends, u->n_backends, false);
+        if (u->n_backups > 0) {
+            apisix_put_nodes(plan, j, u->backends + u->n_backends, u->n_backups, true);
+        }
+        json_arr_end(j);
         return;
     }
     json_emit(j, "discovery_type:'consul',service_name:?", J(u->service));
@@ -452,11 +522,8 @@ static void apisix_put_route(struct gateway_plan *plan,
     json_put_optional_bool(j, "enable_websocket", plan->routes[i].allows_websocket);
     apisix_put_labels(plan, j, plan->routes[i].route);
     format_report_auth(plan, i);
-    if (apisix_applies_scopes(plan, i)) {
-        apisix_require_scopes_setting(plan, j);
-    } else if (format_protects(plan, i)) {
-        apisix_require_plugin(
-            plan, j, format_denies(plan, i) ? SLICE_LIT("fault-injection") : plan->options.auth_by);
+    if (apisix_has_filter(plan, i)) {
+        apisix_put_filter(plan, j, i);
     }
     json_emit(j, "plugins:{");
     if (format_denies(plan, i)) {
@@ -495,7 +562,7 @@ static bool apisix_needs_guard(const struct gateway_plan *plan, unsigned i)
         format_pinned_plugins(plan->routes[i].route, "apisix", RJ_OBJECT);
     const bool has_settings =
         plan->routes[i].settings->from_policy || pinned.raw.len > strlen("{}");
-    return format_protects(plan, i) || (has_settings && !plan->options.has_admin_layout);
+    return apisix_has_filter(plan, i) || (has_settings && !plan->options.has_admin_layout);
 }
 
 static void apisix_put_routes(struct gateway_plan *plan, struct json *j, struct buf *yaml)

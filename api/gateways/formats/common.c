@@ -199,6 +199,36 @@ size_t format_sort_hosts(struct buf *array)
     return n_distinct;
 }
 
+static int format_backend_order(const void *a, const void *b)
+{
+    const struct route_backend *x = a;
+    const struct route_backend *y = b;
+    const int order = slice_cmp(x->address, y->address);
+    return order != 0 ? order : (x->port > y->port) - (x->port < y->port);
+}
+
+const struct route_backend *format_merge_backends(const struct gateway_plan *plan,
+                                                  const struct route_backend *backends,
+                                                  unsigned *n)
+{
+    struct route_backend *merged = gateway_plan_alloc(plan, (*n + 1) * sizeof *merged);
+    for (unsigned i = 0; i < *n; i++) {
+        merged[i] = backends[i];
+        merged[i].weight = MAX(backends[i].weight, 0);
+    }
+    qsort(merged, *n, sizeof *merged, format_backend_order);
+    unsigned kept = 0;
+    for (unsigned i = 0; i < *n; i++) {
+        if (kept > 0 && format_backend_order(&merged[kept - 1], &merged[i]) == 0) {
+            merged[kept - 1].weight += MIN(merged[i].weight, INT32_MAX - merged[kept - 1].weight);
+        } else {
+            merged[kept++] = merged[i];
+        }
+    }
+    *n = kept;
+    return merged;
+}
+
 bool format_has_host_names(const struct planned_upstream *u)
 {
     for (unsigned i = 0; i < u->n_backends + u->n_backups; i++) {

@@ -47,6 +47,12 @@ static inline bool format_protects(const struct gateway_plan *plan, unsigned i)
     return format_denies(plan, i) || format_authenticates(plan, i);
 }
 
+/* Returns true if the gateway must verify the certificates of the instances of @u. */
+static inline bool format_verifies(const struct planned_upstream *u)
+{
+    return u->scheme == ROUTE_HTTPS && !u->verify_none;
+}
+
 /* Names @feature in X-Route-Lossy if @is_lost. */
 static inline void format_lossy_if(struct gateway_plan *plan,
                                    bool is_lost,
@@ -110,6 +116,12 @@ void format_collect_hosts(struct buf *array, struct reg_list hosts);
 /* Sorts such an array, removes its duplicates and returns its length. That is 0 if it has failed.
  */
 size_t format_sort_hosts(struct buf *array);
+
+/* Returns a sorted copy of *@n @backends, in which those with the same address and port are one
+ * with the sum of their weights. Updates *@n. */
+const struct route_backend *format_merge_backends(const struct gateway_plan *plan,
+                                                  const struct route_backend *backends,
+                                                  unsigned *n);
 
 /* Returns true if the address of a backend or a backup of @u is a host name. */
 bool format_has_host_names(const struct planned_upstream *u);

@@ -5,8 +5,6 @@
  * name is therefore renamed, and an instance with an invalid address is omitted. */
 #include "api/gateways/formats/kong.h"
 
-#include <stdlib.h>
-
 #include "api/gateways/route_doubt.h"
 #include "base/hash.h"
 #include "base/net/ip.h"
@@ -79,6 +77,13 @@ static void kong_put_new_uri(const struct gateway_plan *plan,
     json_emit(j, "{replace:{uri:?}}", J(format_replacement(plan, route, "$(uri_captures[1])")));
 }
 
+/* Kong requires these to be unique among all plugins, but a route can have copies, and another team
+ * or the operator can use the same value. */
+static bool kong_is_unique_field(struct slice name)
+{
+    return slice_is(name, "id") || slice_is(name, "instance_name");
+}
+
 /* The plugins of a pinned route override the policy's, and those override generated ones. Kong
  * rejects a route that has a plugin twice. */
 static void kong_put_plugins(struct gateway_plan *plan, struct json *j, unsigned i)
@@ -110,7 +115,9 @@ static void kong_put_plugins(struct gateway_plan *plan, struct json *j, unsigned
         if (n == PLUGINS_MAX) {
             gateway_plan_report(plan, LOSSY_PLUGINS);
         } else if (!kong_has_plugin(&pinned, name, n)) {
-            json_raw(j, value.raw);
+            json_obj(j);
+            route_settings_put(j, &value, kong_is_unique_field);
+            json_obj_end(j);
         }
     }
 }
@@ -121,7 +128,9 @@ static void kong_put_plugins(struct gateway_plan *plan, struct json *j, unsigned
 static void kong_close_route(struct gateway_plan *plan, struct json *j, unsigned i)
 {
     /* The default of `protocols` depends on Kong's version. These two also match gRPC requests. */
-    json_emit(j, "protocols:['http','https'],strip_path:false,preserve_host:true");
+    json_emit(j, "protocols:['http','https'],strip_path:false");
+    /* Kong verifies a certificate against the Host header, which a client must not choose. */
+    json_emit(j, "preserve_host:?", J_BOOL(!format_verifies(plan->routes[i].upstream)));
     if (plan->options
             .has_admin_layout) { /* `routes sync` orders its writes and applies -share by tags */
         struct buf *tag = format_scratch(plan);
@@ -198,7 +207,8 @@ static bool kong_is_label(struct slice s)
 /* Returns true if Kong finds the instances of @u through DNS. Otherwise they are listed. */
 static bool kong_uses_dns(const struct gateway_plan *plan, const struct planned_upstream *u)
 {
-    return !gateway_plan_lists(plan, u) && !((u->zoned || u->selects) && plan->knows_instances) &&
+    const bool needs_upstream = u->zoned || u->selects || format_verifies(u);
+    return !gateway_plan_lists(plan, u) && !(needs_upstream && plan->knows_instances) &&
            !u->falls_back && kong_is_label(u->service) && kong_is_label(u->subset) &&
            kong_is_label(u->port) &&
            !slice_ieq(u->subset, SLICE_LIT("tcp")); /* "_tcp" selects all instances */
@@ -225,6 +235,7 @@ static struct buf *kong_dns_name(struct gateway_plan *plan, const struct planned
     format_add_qualifiers(b, u);
     route_zone_report_dns(plan, u);
     format_lossy_if(plan, u->selects, LOSSY_SUBSET);
+    format_lossy_if(plan, format_verifies(u), LOSSY_TLS_NAME);
     format_lossy_if(plan, u->settings->upstream.type == RJ_OBJECT, LOSSY_UPSTREAM);
     format_lossy_if(plan, !format_has_equal_weights(u), LOSSY_WEIGHT);
     format_report_dns_limit(plan, u);
@@ -255,6 +266,9 @@ static void kong_put_service(struct gateway_plan *plan,
     if (!route_settings_has(&u->settings->service, "connect_timeout")) {
         json_emit(j, "connect_timeout:?", J(CONNECT_TIMEOUT_MS));
     }
+    if (u->scheme == ROUTE_HTTPS && !route_settings_has(&u->settings->service, "tls_verify")) {
+        json_emit(j, "tls_verify:?", J_BOOL(!u->verify_none));
+    }
     if (timeout_ms != 0) {
         const uint32_t limited = timeout_ms > TIMEOUT_MS_MAX ? TIMEOUT_MS_MAX : timeout_ms;
         json_emit(j, "read_timeout:?,write_timeout:?", J(limited), J(limited));
@@ -271,7 +285,6 @@ static void kong_put_service(struct gateway_plan *plan,
         }
     }
     json_emit(j, "]}");
-    format_lossy_if(plan, u->scheme == ROUTE_HTTPS && !u->verify_none, LOSSY_VERIFY);
 }
 
 /* Returns the shortest timeout of the routes to @u that is above @previous, or -1. */
@@ -289,44 +302,43 @@ static int64_t kong_next_timeout(const struct gateway_plan *plan,
 
 /* ---- upstreams ---- */
 
-static int kong_target_order(const void *a, const void *b)
+/* Without `host_header`, Kong expects each target's own address in its certificate. */
+static void kong_put_tls_name(struct gateway_plan *plan,
+                              struct json *j,
+                              const struct planned_upstream *u)
 {
-    const struct route_backend *x = *(const struct route_backend *const *)a;
-    const struct route_backend *y = *(const struct route_backend *const *)b;
-    const int order = slice_cmp(x->address, y->address);
-    return order != 0 ? order : (x->port > y->port) - (x->port < y->port);
+    const struct slice name = route_tls_common_name(plan, u);
+    if (kong_accepts_host(name)) {
+        json_emit(j, "host_header:?", J(name));
+    } else {
+        gateway_plan_report(plan, LOSSY_TLS_NAME);
+    }
 }
 
-/* Kong accepts a target only once, so instances with the same address and port are merged. */
+/* Kong accepts a target only once. */
 static void kong_put_upstream(struct gateway_plan *plan,
                               struct json *j,
                               const struct planned_upstream *u)
 {
-    const struct route_backend **sorted =
-        gateway_plan_alloc(plan, (u->n_backends + 1) * sizeof(void *));
-    unsigned n = 0;
-    for (unsigned i = 0; i < u->n_backends; i++) {
-        if (kong_accepts_host(u->backends[i].address)) {
-            sorted[n++] = &u->backends[i];
-        } else {
-            gateway_plan_report(plan, LOSSY_ADDRESS);
-        }
-    }
-    qsort(sorted, n, sizeof(void *), kong_target_order);
+    unsigned n = u->n_backends;
+    const struct route_backend *targets = format_merge_backends(plan, u->backends, &n);
     json_emit(j, "{name:?", J(kong_upstream_name(plan, u)));
     route_settings_put(j, &u->settings->upstream, NULL);
+    if (format_verifies(u) && !route_settings_has(&u->settings->upstream, "host_header")) {
+        kong_put_tls_name(plan, j, u);
+    }
     format_report_balancer(plan, u, "algorithm", "round-robin");
     format_report_host_names(plan, u);
     json_emit(j, "targets:[");
-    for (unsigned start = 0, end = 0; start < n; start = end) {
-        uint64_t weight = 0;
-        for (; end < n && kong_target_order(&sorted[start], &sorted[end]) == 0; end++) {
-            weight += sorted[end]->weight > 0 ? (uint64_t)sorted[end]->weight : 0;
+    for (unsigned i = 0; i < n; i++) {
+        if (!kong_accepts_host(targets[i].address)) {
+            gateway_plan_report(plan, LOSSY_ADDRESS);
+            continue;
         }
-        format_add_address(format_scratch(plan), sorted[start]);
+        format_add_address(format_scratch(plan), &targets[i]);
         json_emit(j, "{target:?,weight:?}", J(plan->scratch),
-                  J(weight > WEIGHT_MAX ? WEIGHT_MAX : weight));
-        format_lossy_if(plan, weight > WEIGHT_MAX, LOSSY_WEIGHT);
+                  J(MIN(targets[i].weight, (int32_t)WEIGHT_MAX)));
+        format_lossy_if(plan, targets[i].weight > WEIGHT_MAX, LOSSY_WEIGHT);
     }
     json_emit(j, "]}");
 }
@@ -358,6 +370,7 @@ static void kong_render(struct gateway_plan *plan, struct buf *out, const struct
 
 void kong_render_traditional(struct gateway_plan *plan, struct buf *out)
 {
+    kong_deny_bypasses(plan);
     kong_render(plan, out, kong_ranks(plan));
 }
 

@@ -29,6 +29,8 @@ struct kong_rank {
     bool omits_if_hosts; /* a route with hosts could bypass a protected one */
 };
 
+/* Denies each route that another spelling of a host would reach in place of a stricter route. */
+void kong_deny_bypasses(struct gateway_plan *plan);
 /* Returns the rank of each route. */
 const struct kong_rank *kong_ranks(struct gateway_plan *plan);
 /* Fills @variants and returns their number. The first is the route itself. The result is 0 if the

@@ -63,6 +63,7 @@ class Driver(LuaGateway):
 
     def configure(self, config: dict) -> None:
         """Create self.apisix with config, and with the additions for the test's setup."""
+        config = merge(config, {"apisix": {"ssl": {"ssl_trusted_certificate": self.ca_file}}})
         if self.setup.trusted_proxy:
             text = snippet("apisix", "# in conf/config.yaml, behind")
             text = with_places(text, {"10.0.0.7": self.setup.trusted_proxy})
@@ -117,7 +118,7 @@ class Driver(LuaGateway):
             "-auth-by=key-auth": self.auth_flag(),
         }
         if self.setup.discovery:
-            places["-endpoints=inline"] = ""
+            places["-watch"] = "-watch -endpoints=discovery"
         watch = self.render(with_places(snippet("apisix", "rollcall routes render -watch"), places))
         self.apisix.start_nginx()
         until("APISIX listens", lambda: listens(self.port))

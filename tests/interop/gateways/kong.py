@@ -203,7 +203,7 @@ class Driver(LuaGateway):
             },
         )
         if self.setup.discovery:
-            command = with_places(command, {" -endpoints=inline": ""})
+            command = with_places(command, {"-watch": "-watch -endpoints=discovery"})
         script = f'#!/bin/sh\nexec resty {self.node.source}/bin/kong "$@"\n'
         os.chmod(self.write("kong", script), 0o755)
         own = json.loads(snippet("kong", '{"_format_version": "3.0", "consumers"'))
@@ -213,7 +213,7 @@ class Driver(LuaGateway):
         self.spawn(watch, "watch.log")
 
     def environment(self) -> dict[str, str]:
-        """Add the variables that `-check=auto` needs to run `kong`."""
+        """Add the variables that the default check needs to run `kong`."""
         settings = {f"KONG_{key.upper()}": str(value) for key, value in self.node.settings.items()}
         variables = super().environment() | self.node.environment() | settings
         return variables | {"PATH": f"{self.folder}:{variables['PATH']}"}
@@ -223,6 +223,8 @@ class Driver(LuaGateway):
             snippet("kong", "export KONG_DATABASE=off"),
             {"/etc/kong": self.folder, "expressions": self.flavor},
         )
+        places = {"/etc/ssl/certs/ca-certificates.crt": self.ca_file}
+        start += with_places(snippet("kong", "export KONG_NGINX_PROXY_PROXY_SSL_VERIFY"), places)
         if self.setup.certificate:
             certificate, key = map(str, self.setup.certificate)
             places = {"/etc/kong/cert.pem": certificate, "/etc/kong/key.pem": key}

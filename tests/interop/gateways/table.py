@@ -265,12 +265,7 @@ REQUESTS = [
         "https: another name in the certificate",
         "GET /secure-other/x",
         (500, *DOWN),
-        cannot={
-            "registry": "it looks at no certificate",
-            "apisix": "verify: it looks at no certificate",
-            "kong": "verify: it looks at no certificate",
-            "kong-fields": "verify: it looks at no certificate",
-        },
+        cannot={"registry": "it looks at no certificate"},
     ),
     row("https: any certificate", "GET /secure-any/x", "secure /secure-any/x"),
     row("gRPC", "POST /test.Echo/Say", "rpc /test.Echo/Say", how="grpc"),

@@ -15,7 +15,7 @@ PAGE_SIZE = 3  # smaller than any requested size, so that most lists have severa
 COMMON = {"id": None, "tags": None, "created_at": None}
 DEFAULTS = {
     "services": {
-        **dict.fromkeys(("name", "host", "path")),
+        **dict.fromkeys(("name", "host", "path", "tls_verify")),
         **{"protocol": "http", "port": 80, "retries": 5, "connect_timeout": 60000, "enabled": True},
     },
     "routes": {
@@ -24,7 +24,7 @@ DEFAULTS = {
         "protocols": ["https"],  # as in Kong's current documentation; 3.9 also has "http"
     },
     "plugins": {**dict.fromkeys(("name", "route", "service", "config")), "enabled": True},
-    "upstreams": {"name": None, "algorithm": "round-robin", "slots": 10000},
+    "upstreams": {"name": None, "host_header": None, "algorithm": "round-robin", "slots": 10000},
     "targets": {"upstream": None, "target": None, "weight": 100},
 }
 PLUGINS = {

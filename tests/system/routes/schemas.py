@@ -50,6 +50,9 @@ APISIX_UPSTREAM = obj(
     "type",
     type={"enum": ["chash", "roundrobin", "ewma", "least_conn"]},
     scheme={"enum": ["grpc", "grpcs", "http", "https"]},
+    tls=obj("verify", verify={"type": "boolean"}),
+    pass_host={"enum": ["pass", "node", "rewrite"]},
+    upstream_host=HOST,
     discovery_type=TEXT,
     service_name={"type": "string", "minLength": 1, "maxLength": 256},
     nodes=arr(
@@ -111,6 +114,7 @@ KONG = obj(
             host=HOST,
             port=PORT,
             protocol={"enum": ["http", "https", "grpc", "grpcs"]},
+            tls_verify={"type": "boolean"},
             read_timeout={"type": "integer", "minimum": 1},
             connect_timeout={"type": "integer", "minimum": 1},
             write_timeout={"type": "integer", "minimum": 1},
@@ -135,6 +139,7 @@ KONG = obj(
         obj(
             "name targets",
             name=HOST,
+            host_header=HOST,
             targets=arr(
                 obj(
                     "target weight",

@@ -56,12 +56,15 @@ def test_apisix_forward_auth_sends_the_scopes_in_place_of_a_configured_value(nod
     assert "scopes" not in lossy
 
 
-def test_apisix_openid_connect_requires_the_scopes_in_a_bearer_token(node):
-    config = {"client_id": "edge", "bearer_only": False, "required_scopes": ["api"]}
+@pytest.mark.parametrize("setting", [{}, {"bearer_only": True}, {"bearer_only": False}], ids=str)
+def test_apisix_openid_connect_requires_the_scopes(node, setting):
+    config = {"client_id": "edge", "required_scopes": ["api"], **setting}
     set_apisix_plugin(node, "openid-connect", config)
     routes, _ = apisix_routes(node, "auth_by=openid-connect")
-    expected = {**config, "bearer_only": True, "required_scopes": ["api", *SCOPES.split()]}
+    expected = {"bearer_only": True, **config, "required_scopes": ["api", *SCOPES.split()]}
     assert routes["shop.scoped"]["plugins"] == {"openid-connect": expected}
+    # Earlier versions do not check the scopes of a session.
+    assert ("< 3018" in routes["shop.scoped"]["filter_func"]) != expected["bearer_only"]
 
 
 @pytest.mark.parametrize("config", [{}, {"extra_headers": 1}, [1], None], ids=str)

@@ -1,4 +1,4 @@
-"""APISIX and Kong list the instances of an imported route that discovery cannot select."""
+"""The instances that APISIX and Kong list, also for imported routes that discovery cannot serve."""
 
 import pytest
 
@@ -28,3 +28,14 @@ def test_kong_lists_the_instances_of_each_route(node):
     targets = {u["name"]: [t["target"] for t in u["targets"]] for u in config["upstreams"]}
     by_host = {s["routes"][0]["hosts"][0]: targets[s["host"]] for s in config["services"]}
     assert by_host == {"stable.test": ["127.0.0.1:9001"], "canary.test": ["127.0.0.1:9002"]}
+
+
+def test_instances_with_one_address_and_port_share_an_entry(server):
+    node = server()
+    for number, (port, weight) in enumerate([(9001, 9), (9002, 9), (9001, 2)]):
+        weights = {"Passing": weight, "Warning": 1}
+        register(node, "web", port, {"route-all": "/*"}, ID=f"web-{number}", Weights=weights)
+    [route] = node.get("/v1/routes/render/apisix-json?endpoints=inline")["routes"]
+    [upstream] = node.get("/v1/routes/render/kong?endpoints=inline")["upstreams"]
+    for entries in (route["upstream"]["nodes"], upstream["targets"]):
+        assert [entry["weight"] for entry in entries] == [11, 9]

@@ -225,6 +225,8 @@ class Scenarios:
         [service] = own["services"]
         service["plugins"] = service["routes"][0].pop("plugins")
         assert sync.once(sync.own_file(own)) == UNCHANGED  # the route has the same plugins
+        service["plugins"][0]["instance_name"] = "login"  # its copies on variants would conflict
+        assert sync.once(sync.own_file(own)) == UNCHANGED
         sync.once(sync.own_file({}))
         assert sync.names("routes") == {"web.open"}
         assert sync.names("services") == sync.names("upstreams") == {"web"}
