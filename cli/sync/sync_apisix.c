@@ -11,6 +11,7 @@
 #include <poll.h>
 #include <stdio.h>
 
+#include "base/vector.h"
 #include "cli/object.h"
 #include "cli/sync/apisix_echo.h"
 #include "cli/sync/sync_driver.h"
@@ -545,6 +546,14 @@ static json_int_t apisix_loading_ms(const struct admin_api *api)
     return LOADING_MS;
 }
 
+/* While etcd fails, a worker retries each kind of object separately, and doubles its pauses. It
+ * then pauses for up to 1.5 times `resync_delay`, whose default is 5 s. */
+static uint64_t apisix_recovery_ms(uint64_t outage_ms)
+{
+    enum { FIRST_PAUSE_MS = 1000, LAST_PAUSE_MS = 32000, RESYNC_MS = 7500 };
+    return MIN(outage_ms + FIRST_PAUSE_MS, (uint64_t)LAST_PAUSE_MS) + RESYNC_MS;
+}
+
 /* Return a new array of the scopes that @route requires, or NULL without memory. */
 static json_t *apisix_scope_list(const struct admin_api *api, const json_t *route)
 {
@@ -628,6 +637,7 @@ const struct sync_driver sync_apisix = {
     .write = apisix_write,
     .remove = apisix_remove,
     .loading_ms = apisix_loading_ms,
+    .recovery_ms = apisix_recovery_ms,
     .describe = apisix_describe,
     .block = apisix_block,
     .copy = apisix_copy,

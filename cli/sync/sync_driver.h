@@ -64,6 +64,9 @@ struct sync_driver {
 
     /* Return the time after a write within which the gateway applies it to requests. */
     json_int_t (*loading_ms)(const struct admin_api *api);
+    /* Return the time after an outage of @outage_ms during which that time does not hold. May be
+     * NULL. */
+    uint64_t (*recovery_ms)(uint64_t outage_ms);
     /* Return E_AGAIN if `write` would have to block the route @wanted for now. May be NULL. */
     int (*prepare)(const struct admin_api *api, json_t *wanted, struct errmsg *e);
     /* Return a new object about either form of a route, or NULL without memory. It has "priority",

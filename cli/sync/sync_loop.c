@@ -30,7 +30,8 @@ struct sync {
     struct buf config;               /* the text of the wanted objects */
     enum inventory_loss config_loss; /* when @config was adopted */
     bool scanned;
-    bool gateway_failed; /* nothing is written until a scan succeeds */
+    bool gateway_failed;   /* nothing is written until a scan succeeds */
+    uint64_t failed_at_ms; /* when @gateway_failed became true */
     unsigned changes_reported;
     uint64_t scan_at_ms;
     uint64_t progress_at_ms;
@@ -252,6 +253,7 @@ static void sync_gateway_failed(struct sync *s, const struct errmsg *e)
 {
     print_failure(&s->gateway_error, "updating the gateway", e);
     route_feed_done(&s->feed, APPLY_FAILED, slice_str(e->text));
+    s->failed_at_ms = s->gateway_failed ? s->failed_at_ms : clock_mono_ms();
     s->gateway_failed = true;
     s->scan_at_ms =
         s->feed.apply.until_ms; /* it may return with other contents or another version */
@@ -323,6 +325,9 @@ static void sync_scan(struct sync *s)
         sync_prune(s, &e) != 0) {
         sync_gateway_failed(s, &e);
         return;
+    }
+    if (s->gateway_failed) {
+        sync_order_note_outage(&s->reconciler, clock_mono_ms() - s->failed_at_ms);
     }
     s->gateway_failed = false;
     /* Scans use at most a tenth of the time. */

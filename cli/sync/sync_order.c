@@ -12,6 +12,7 @@
 
 #include "api/gateways/route_name.h"
 #include "base/clock.h"
+#include "base/vector.h"
 #include "cli/object.h"
 #include "cli/sync/reconciler.h"
 #include "cli/sync/route_change.h"
@@ -82,8 +83,13 @@ static bool order_start(struct reconciler *r, const char *group)
 
 bool sync_order_init(struct sync_order *order)
 {
-    *order = (struct sync_order){json_object(), json_object(), json_object(),
-                                 json_object(), json_object(), json_object()};
+    *order = (struct sync_order){json_object(),
+                                 json_object(),
+                                 json_object(),
+                                 json_object(),
+                                 json_object(),
+                                 json_object(),
+                                 0};
     return order->restricted != NULL && order->changed != NULL && order->transitions != NULL &&
            order->waiting != NULL && order->prepared != NULL && order->busy != NULL;
 }
@@ -178,7 +184,16 @@ static bool order_is_loading(const struct reconciler *r, const char *group, cons
     const json_t *changed_ms = json_object_get(json_object_get(r->order.changed, group), kind);
     return changed_ms != NULL && !r->dry_run &&
            (json_int_t)clock_mono_ms() <
-               json_integer_value(changed_ms) + r->driver->loading_ms(r->api);
+               MAX(json_integer_value(changed_ms), r->order.recovered_ms) +
+                   r->driver->loading_ms(r->api);
+}
+
+void sync_order_note_outage(struct reconciler *r, uint64_t outage_ms)
+{
+    if (r->driver->recovery_ms != NULL) {
+        const json_int_t end_ms = (json_int_t)(clock_mono_ms() + r->driver->recovery_ms(outage_ms));
+        r->order.recovered_ms = MAX(r->order.recovered_ms, end_ms);
+    }
 }
 
 /* ---- instances ---- */

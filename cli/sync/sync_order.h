@@ -17,7 +17,7 @@
 
 struct reconciler;
 
-/* All members are private maps. A *group* is the service's name at the start of a key. */
+/* All members are private. A *group* is the service's name at the start of a key. */
 struct sync_order {
     json_t *restricted;  /* the groups that have, or have recently had, a protected route */
     json_t *changed;     /* by group: the times of the last changes of "routes" and "instances" */
@@ -25,6 +25,7 @@ struct sync_order {
     json_t *waiting;     /* the group for which each upstream waits */
     json_t *prepared;    /* the keys that need nothing more before step 3 */
     json_t *busy;        /* by upstream key and by address: a group whose routes are changing */
+    json_int_t recovered_ms; /* when the gateway loads changes again after its last outage */
 };
 
 enum order_pass {
@@ -44,6 +45,9 @@ bool sync_order_note(struct reconciler *r, const char *key, const json_t *object
 void sync_order_reset(struct reconciler *r);
 /* Records that the wanted form of @key has changed. */
 void sync_order_invalidate(struct reconciler *r, const char *key);
+
+/* Records the end of an outage of the gateway that has lasted @outage_ms. */
+void sync_order_note_outage(struct reconciler *r, uint64_t outage_ms);
 
 /* Marks the surplus routes as pending that could serve a request with fewer restrictions than the
  * wanted routes of their service. Their removal must not wait like that of the others. */

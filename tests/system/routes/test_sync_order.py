@@ -2,6 +2,7 @@
 
 import json
 import re
+import time
 
 import pytest
 
@@ -227,3 +228,25 @@ def test_instance_of_a_shared_route_waits_for_the_protection_of_its_own_service(
     gateway.once()
     assert sorted(gateway.state()["/"][0]) == [BLUE, GREEN]
     assert all(s["/admin/x"][1] or GREEN not in (s["/admin/x"][0] or ()) for s in gateway.states)
+
+
+@pytest.mark.parametrize("gateway", ["apisix"], indirect=True)
+def test_instance_waits_for_a_worker_that_reconnects_late(gateway):
+    def intercept(request):
+        if time.monotonic() > reconnects_at:
+            gateway.stored["routes"] = apisix.stored["routes"]
+        return gateway.intercept(request)
+
+    apisix, pause_s = gateway.sync.apisix, 5  # the default of resync_delay
+    gateway.sync.publish("web", {"a": ROOT}, BLUE)
+    gateway.once()
+    apisix.intercept = lambda _: error(503, "has no healthy etcd endpoint available")
+    running = gateway.sync.start(*gateway.flags)
+    running.wait_logged("Error updating the gateway")
+    gateway.sync.publish("web", {"a": ROOT, "b": ADMIN}, GREEN)
+    # The worker follows the upstreams at once, but keeps its routes during its pause.
+    gateway.stored = {**apisix.stored, "routes": apisix.objects("routes")}
+    reconnects_at = time.monotonic() + pause_s
+    apisix.intercept = intercept
+    until("the release", lambda: gateway.states[-1]["/admin/x"] == ((GREEN,), AUTH))
+    assert ((GREEN,), OPEN) not in [each["/admin/x"] for each in gateway.states]
