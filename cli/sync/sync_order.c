@@ -191,8 +191,8 @@ static bool order_is_loading(const struct reconciler *r, const char *group, cons
 void sync_order_note_outage(struct reconciler *r, uint64_t outage_ms)
 {
     if (r->driver->recovery_ms != NULL) {
-        const json_int_t end_ms = (json_int_t)(clock_mono_ms() + r->driver->recovery_ms(outage_ms));
-        r->order.recovered_ms = MAX(r->order.recovered_ms, end_ms);
+        const uint64_t end_ms = clock_mono_ms() + r->driver->recovery_ms(outage_ms);
+        r->order.recovered_ms = MAX(r->order.recovered_ms, (json_int_t)end_ms);
     }
 }
 

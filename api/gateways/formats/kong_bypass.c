@@ -58,7 +58,7 @@ static bool bypass_takes_spelling(const struct reg_route *route, struct reg_list
 
 static bool bypass_is_possible(struct bypass_search *s, const struct reg_route *route, uint64_t key)
 {
-    const uint64_t *last = hash_map_find(&s->last, key);
+    const uint64_t *last = s->targets.items != NULL ? hash_map_find(&s->last, key) : NULL;
     for (size_t at = last != NULL ? *last : 0; at > 0; at = s->targets.items[at - 1].previous) {
         const struct bypass_target *target = &s->targets.items[at - 1];
         if (++s->steps > BYPASS_STEPS_MAX ||

@@ -1,4 +1,5 @@
 /* cli/run/run_port.h: the shortcuts of the search for a port's holder do not change its result. */
+#include <assert.h>
 #include <netinet/in.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -21,6 +22,7 @@ static int listen_on_test_port(void)
 {
     socklen_t size = sizeof address;
     const int fd = socket(AF_INET, SOCK_STREAM, 0);
+    assert(fd >= 0);
     address.sin_family = AF_INET;
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     assert_int_equal(bind(fd, (struct sockaddr *)&address, size), 0);
