@@ -59,8 +59,7 @@ static void envoy_put_filters(struct gateway_plan *plan,
                            "HttpConnectionManager")));
     if (is_proxy) {
         json_emit(j, "xff_num_trusted_hops:1");
-    } else if (plan->options.trusted_proxies.len >
-               0) { /* otherwise Envoy appends to the client's value */
+    } else { /* Envoy would append to the client's value */
         json_emit(j,
                   "early_header_mutation_extensions:[{name:'rollcall.forwarded',"
                   "typed_config:{@type:?,mutations:[{remove:'x-forwarded-for'},"
@@ -77,7 +76,7 @@ static void envoy_put_filters(struct gateway_plan *plan,
     json_obj_end(j);
     if (delay == NULL) {
         json_emit(j, "route_config:{");
-        envoy_put_route_table(plan, j, SLICE_LIT(ENVOY_NAME), false, NULL);
+        envoy_put_route_table(plan, j, SLICE_LIT(ENVOY_NAME), false);
     } else {
         json_emit(j, "rds:{route_config_name:?,config_source:", J(ENVOY_NAME));
         envoy_put_config_source(j, delay);
@@ -130,7 +129,7 @@ void envoy_render(struct gateway_plan *plan, struct buf *out)
     json_emit(&j, "}],clusters:[");
     for (unsigned i = 0; i < plan->n_upstreams; i++) {
         json_obj(&j);
-        envoy_put_cluster(plan, &j, plan->upstreams[i], false);
+        envoy_put_cluster(plan, &j, plan->upstreams[i]);
         json_obj_end(&j);
     }
     json_emit(&j, "]}}");

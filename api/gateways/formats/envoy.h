@@ -30,19 +30,13 @@ void envoy_put_config_source(struct json *j, const char *delay);
 /* Each version has this part, which servers at FEATURE_FLOOR expect in a poll. */
 #define ENVOY_ORDERED "-ordered"
 
-/* A version of the clusters has this part if Envoy had no earlier routes than those of its index.
- */
-#define ENVOY_CONFIRMED "-confirmed"
-
 /* One request of an Envoy. */
 struct envoy_poll {
     struct api_req *r;
     uint64_t running;             /* the index in the version that Envoy has, or 0 */
-    uint64_t running_routes;      /* the lowest index that its routes can have; 0 if unknown */
-    bool has_report;              /* that index comes from a report, not from that version */
+    uint64_t running_routes;      /* the index of the routes in its report, or 0 */
     const bool *lost_places;      /* see route_access.h; may be NULL */
     struct hash_map restrictions; /* of the current routes (envoy_names.h) */
-    const char *marker;           /* see envoy_names.h; may be NULL */
 };
 
 /* Writes the clusters of the current routes, and of the routes that Envoy may still run. Envoy
@@ -69,18 +63,12 @@ enum envoy_route_step envoy_next_route_step(struct api_req *r,
 
 /* The listener polls for the route table with @delay, or contains the table if that is NULL. */
 void envoy_put_listener(struct gateway_plan *plan, struct json *j, const char *delay);
-/* With @waits, Envoy rejects the routes until it has all their clusters, and the cluster @marker
- * unless that is NULL. */
+/* With @waits, Envoy rejects the routes until it has all their clusters. */
 void envoy_put_route_table(struct gateway_plan *plan,
                            struct json *j,
                            struct slice name,
-                           bool waits,
-                           const char *marker);
-/* An alias is a second name for a cluster that has a hash (envoy_names.h). */
-void envoy_put_cluster(struct gateway_plan *plan,
-                       struct json *j,
-                       const struct planned_upstream *u,
-                       bool is_alias);
+                           bool waits);
+void envoy_put_cluster(struct gateway_plan *plan, struct json *j, const struct planned_upstream *u);
 /* Without @with_names, instances whose address is a host name are omitted. */
 void envoy_put_endpoints(struct json *j, const struct planned_upstream *u, bool with_names);
 

@@ -117,10 +117,7 @@ static void envoy_put_tls(struct gateway_plan *plan,
     json_emit(j, "}}");
 }
 
-void envoy_put_cluster(struct gateway_plan *plan,
-                       struct json *j,
-                       const struct planned_upstream *u,
-                       bool is_alias)
+void envoy_put_cluster(struct gateway_plan *plan, struct json *j, const struct planned_upstream *u)
 {
     /* The default thresholds of 1024 would reject requests while others wait for events. */
     json_emit(j,
@@ -151,9 +148,6 @@ void envoy_put_cluster(struct gateway_plan *plan,
     } else {
         json_emit(j, "type:'EDS',eds_cluster_config:{eds_config:");
         envoy_put_config_source(j, "1s");
-        if (is_alias) { /* the endpoint service treats the cluster's own name as a replaced one */
-            json_emit(j, "service_name:?", J(u->name));
-        }
         json_obj_end(j);
     }
     /* Node.js closes an idle connection after 5 seconds, so Envoy closes it earlier. */

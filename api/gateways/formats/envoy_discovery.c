@@ -145,17 +145,12 @@ static uint64_t discovery_running_index(const struct api_req *r)
     return has_dash ? slice_to_u64_or(slice_digits(version), UINT64_MAX, 0) : 0;
 }
 
-/* Finds the lowest index that the routes of an Envoy that polls for clusters can have. A starting
- * Envoy has not reported its routes yet, but loads them after its clusters. */
-static void discovery_find_running_routes(struct envoy_poll *poll)
+/* Returns the indexes of the Envoy that sends @r. */
+static struct envoy_poll discovery_poll_of(struct api_req *r)
 {
-    struct api_req *r = poll->r;
-    const struct slice version = api_value(r, "version");
-    const uint64_t reported = gateway_poll_routes_index(r, api_value(r, NODE_PARAM));
-    const bool is_confirmed = version.len > 0 && memmem(version.p, version.len, ENVOY_CONFIRMED,
-                                                        strlen(ENVOY_CONFIRMED)) != NULL;
-    poll->has_report = reported != 0;
-    poll->running_routes = reported == 0 && is_confirmed ? poll->running : reported;
+    return (struct envoy_poll){
+        r, discovery_running_index(r),
+        .running_routes = gateway_poll_routes_index(r, api_value(r, NODE_PARAM))};
 }
 
 /* Returns the member `user` of a resource type's format, after it has named the clusters. */
@@ -215,7 +210,7 @@ static void discovery_put_routes(struct gateway_plan *plan, bool waits, struct b
     struct slice name = SLICE_LIT(ENVOY_NAME);
     (void)api_param(poll->r, RESOURCE_PARAM, &name);
     json_emit(&j, "{@type:?", J(ENVOY_ROUTE_TABLE));
-    envoy_put_route_table(plan, &j, name, waits, poll->marker);
+    envoy_put_route_table(plan, &j, name, waits);
     json_obj_end(&j);
 }
 
@@ -370,8 +365,7 @@ static struct slice discovery_version_of(struct api_req *r, const struct resourc
         buf_printf(b, "-%016llx", (unsigned long long)hash64(0, zone));
     }
     if (type->format.render == discovery_render_clusters) {
-        struct envoy_poll poll = {r, .running = discovery_running_index(r)};
-        discovery_find_running_routes(&poll);
+        const struct envoy_poll poll = discovery_poll_of(r);
         envoy_add_cluster_version(&poll, b);
     }
     return buf_slice(b);
@@ -432,15 +426,9 @@ static void discovery_render(struct api_req *r, struct buf *out)
                                            : ENVOY_UPDATE;
     format.render = step == ENVOY_FORCE ? discovery_render_overdue_routes : format.render;
     format.checks_scopes = discovery_lacks_scopes_filter(r, type) ? format_checks_no_scopes : NULL;
-    struct envoy_poll poll = {r, running, .lost_places = access.lost_places};
-    if (format.render == discovery_render_clusters) {
-        discovery_find_running_routes(&poll);
-    }
+    struct envoy_poll poll = discovery_poll_of(r);
+    poll.lost_places = access.lost_places;
     envoy_hash_restrictions(r, route_table(r), &poll.restrictions);
-    if (type->format.render == discovery_render_clusters ||
-        type->format.render == discovery_render_routes) {
-        poll.marker = envoy_marker_name(r, route_table(r), &poll.restrictions);
-    }
     format.user = &poll;
     json_emit(&j, "{version_info:?,type_url:?,resources:[", J(version), J(type->type_url));
     if (step != ENVOY_START_WAIT) {

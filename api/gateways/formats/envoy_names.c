@@ -6,7 +6,6 @@
 #include <inttypes.h>
 
 #include "api/endpoints/common.h"
-#include "api/gateways/route_name.h"
 #include "api/gateways/rules/peers.h"
 #include "base/hash.h"
 #include "registry/routes/route_strictness.h"
@@ -134,25 +133,4 @@ void envoy_name_clusters(struct api_req *r,
         u->text = envoy_name_suffix(r, envoy_restrictions_of(hashes, table, u->position));
     }
     plan->scratch->failed = plan->scratch->failed || hashes->failed;
-}
-
-const char *envoy_marker_name(struct api_req *r,
-                              const struct route_table *table,
-                              struct hash_map *hashes)
-{
-    struct hash_map aliases = {0};
-    struct buf *name = api_buf(r);
-    uint64_t sum = 0;
-    for (unsigned i = 0; hashes->len > 0 && i < table->n; i++) {
-        if (envoy_restrictions_of(hashes, table, i) != 0) {
-            name->len = 0;
-            route_upstream_name(name, &table->routes[i], table->place_variants[i]);
-            const uint64_t key = hash64_mix(hash64(HASH64_INIT, buf_slice(name)));
-            sum += hash_map_find(&aliases, key) == NULL ? key : 0;
-            (void)hash_map_put(&aliases, key, true); /* see `failed` */
-        }
-    }
-    hashes->failed = hashes->failed || aliases.failed || !buf_ok(name);
-    hash_map_fini(&aliases);
-    return handler_printf(r, ENVOY_MARKER ".%016" PRIx64, sum);
 }

@@ -1,21 +1,16 @@
 /* Envoy: the names of the clusters that it polls.
  *
- * The name of a cluster ends in a hash of its service's restrictions, if there are any. A route
- * table thus reaches only the instances that were listed for the same restrictions, in whichever
- * order Envoy receives routes, clusters and endpoints.
- *
- * Such a cluster also has an alias without the hash, for a user's own routes. If the restrictions
- * end, the open routes use that name, so they must wait until Envoy has replaced the alias. Each
- * list of clusters therefore has an empty marker cluster, whose name identifies the set of aliases.
- * A route table names its marker, and Envoy rejects the table until it has that cluster. */
+ * The name of a cluster ends in a hash of its service's restrictions, if there are any. No name is
+ * ever used for other restrictions. A route table thus reaches only the instances that were listed
+ * for the same restrictions, in whichever order Envoy receives routes, clusters and endpoints.
+ * That includes the previous form of a cluster, which serves requests while Envoy warms the next
+ * one. */
 #ifndef API_GATEWAYS_FORMATS_ENVOY_NAMES_H_
 #define API_GATEWAYS_FORMATS_ENVOY_NAMES_H_
 
 #include "api/gateways/gateway_plan.h"
 #include "api/gateways/route_table.h"
 #include "base/hash_map.h"
-
-#define ENVOY_MARKER "rollcall-marker" /* the start of the marker's name */
 
 /* Fills the zeroed @hashes from @table, which may be NULL. The caller checks `failed`, and frees
  * the map. */
@@ -34,10 +29,5 @@ void envoy_name_clusters(struct api_req *r,
                          struct gateway_plan *plan,
                          const struct route_table *table,
                          const struct hash_map *hashes);
-/* Returns the name of the marker for @table and its @hashes, in the request's memory.
- * A failed allocation sets hashes->failed. */
-const char *envoy_marker_name(struct api_req *r,
-                              const struct route_table *table,
-                              struct hash_map *hashes);
 
 #endif

@@ -212,30 +212,21 @@ static bool envoy_has_too_many_hosts(const struct gateway_plan *plan, size_t n_h
            (total > HOST_ROUTES_MAX || n_hosts * plan->n_routes > HOST_COMPARISONS_MAX);
 }
 
-/* Envoy does not validate the clusters of a split list. This virtual host names them and the
- * marker in a plain route, which matches only a request without a method. */
-static void envoy_put_cluster_references(struct gateway_plan *plan,
-                                         struct json *j,
-                                         const char *marker)
+/* Envoy does not validate the clusters of a split list. This virtual host names them in a plain
+ * route, which matches only a request without a method. */
+static void envoy_put_cluster_references(struct gateway_plan *plan, struct json *j)
 {
     json_emit(j,
               "{name:'clusters@rollcall',domains:['clusters@rollcall'],routes:[{match:{path:'',"
               "headers:[{name:':method',present_match:true,invert_match:true}]},"
               "route:{weighted_clusters:{clusters:[");
-    if (marker != NULL) {
-        json_emit(j, "{name:?,weight:1}", J(marker));
-    }
-    for (unsigned i = 0; plan->n_routes > SHORT_LIST_MAX && i < plan->n_upstreams; i++) {
+    for (unsigned i = 0; i < plan->n_upstreams; i++) {
         json_emit(j, "{name:?,weight:1}", J(envoy_cluster_name(plan, plan->upstreams[i])));
     }
     json_emit(j, "]}}}]}");
 }
 
-void envoy_put_route_table(struct gateway_plan *plan,
-                           struct json *j,
-                           struct slice name,
-                           bool waits,
-                           const char *marker)
+void envoy_put_route_table(struct gateway_plan *plan, struct json *j, struct slice name, bool waits)
 {
     struct buf *hosts = gateway_plan_buf(plan);
     buf_add(hosts, &SLICE_LIT("*"), sizeof(struct slice));
@@ -252,6 +243,9 @@ void envoy_put_route_table(struct gateway_plan *plan,
     for (const char *const *header = reserved_headers_to_remove(plan); *header != NULL; header++) {
         json_emit(j, "?", J(*header));
     }
+    json_emit(j,
+              "'Forwarded','X-Real-Ip','X_Real_Ip','X-Real_Ip','X_Real-Ip',"
+              "'X_Forwarded_For','X-Forwarded_For','X_Forwarded-For'");
     /* With trusted proxies, the generated listener removes it for all other clients. */
     struct slice proxies = plan->options.trusted_proxies;
     struct slice range;
@@ -262,8 +256,8 @@ void envoy_put_route_table(struct gateway_plan *plan,
     for (size_t i = 0; i < (host.checks_hosts ? 1 : n) && j->b->len < TABLE_SIZE_MAX; i++) {
         envoy_put_virtual_host(host, j, host.checks_hosts ? SLICE_LIT("*") : names[i]);
     }
-    if (waits && (marker != NULL || plan->n_routes > SHORT_LIST_MAX)) {
-        envoy_put_cluster_references(plan, j, marker);
+    if (waits && plan->n_routes > SHORT_LIST_MAX && plan->n_upstreams > 0) {
+        envoy_put_cluster_references(plan, j);
     }
     json_arr_end(j);
     json_put_optional_bool(j, "validate_clusters", waits);

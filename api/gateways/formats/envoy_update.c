@@ -41,9 +41,7 @@ struct route_change {
 struct route_changes {
     struct api_req *r;
     uint64_t since;
-    uint64_t running_routes; /* the index that Envoy has confirmed, or 0 */
     VECTOR(struct route_change) list;
-    bool has_gap; /* a restore hides routes that Envoy may have loaded without confirming them */
     bool failed;
     struct reg_route_gone at; /* the route that is being read, and the change of its next version */
 };
@@ -87,27 +85,6 @@ static void route_changes_add(struct route_changes *changes,
     }
 }
 
-/* Adds the changes of @service before the restore at @index, which has deleted the records of the
- * removed routes. That search ends where the service had no routes, so this also adds the end of
- * the routes that Envoy has confirmed. Any routes between the two remain unknown. */
-static void route_changes_add_before_restore(struct route_changes *changes,
-                                             struct slice service,
-                                             uint64_t index)
-{
-    const struct reg_route_gone restore = {.index = index, .service = service};
-    const size_t n_before = changes->list.len;
-    route_changes_add(changes, restore, route_changes_read_service);
-    if (changes->running_routes > 0 && !changes->failed) {
-        const uint64_t oldest =
-            changes->list.len > n_before ? changes->list.items[changes->list.len - 1].index : index;
-        changes->has_gap =
-            changes->has_gap || (changes->at.index == 0 && oldest > changes->running_routes);
-        const struct route_change first = {changes->running_routes + 1,
-                                           api_copy(changes->r, service)};
-        changes->failed = !vector_push(&changes->list, &first);
-    }
-}
-
 static int route_change_order(const void *a, const void *b)
 {
     const struct route_change *x = a;
@@ -122,7 +99,6 @@ static void route_changes_find(struct route_changes *changes)
     struct reg_reader *reader = changes->r->reader;
     const struct route_table *current = route_table(changes->r);
     const uint64_t restored = reg_restored_index(reader);
-    const bool lacks_restore = restored > MAX(changes->since, changes->running_routes);
     struct hash_map services = {0};
     struct reg_route_gone gone;
     struct reg_iter it;
@@ -132,9 +108,11 @@ static void route_changes_find(struct route_changes *changes)
         const struct reg_route_gone last = {route->modify_index, route->service, route->id};
         const uint64_t key = hash64(HASH64_INIT, route->service);
         route_changes_add(changes, last, route_changes_read_previous);
-        if (lacks_restore && hash_map_find(&services, key) == NULL) {
+        /* A restore deletes the records of removed routes, so this searches history. */
+        if (restored > changes->since && hash_map_find(&services, key) == NULL) {
+            const struct reg_route_gone restore = {.index = restored, .service = route->service};
             (void)hash_map_put(&services, key, true); /* see `failed` */
-            route_changes_add_before_restore(changes, route->service, restored);
+            route_changes_add(changes, restore, route_changes_read_service);
         }
     }
     changes->failed = changes->failed || services.failed;
@@ -158,12 +136,9 @@ struct cluster_list {
     struct gateway_plan *current;
     const struct hash_map *restrictions; /* of the current routes */
     bool has_lost;
-    bool adds_aliases;
-    bool has_gap;    /* see route_changes */
     uint64_t recent; /* the changes after this index are within the retention time */
     struct json json;
-    struct hash_map names;    /* for each written cluster, whether it is a placeholder */
-    struct hash_map replaced; /* the clusters of replaced routes, also those that are not written */
+    struct hash_map names; /* for each written cluster, whether it is a placeholder */
     bool failed;
 };
 
@@ -209,7 +184,7 @@ static void cluster_list_add(struct cluster_list *list,
         (plan == list->current || u->n_backends > 0)) {
         (void)hash_map_put(&list->names, cluster_key(u), false); /* see `failed` */
         json_emit(&list->json, "{@type:?", J(ENVOY_CLUSTER));
-        envoy_put_cluster(plan, &list->json, u, list->adds_aliases);
+        envoy_put_cluster(plan, &list->json, u);
         json_obj_end(&list->json);
     }
 }
@@ -403,7 +378,6 @@ static void replaced_finish(struct replaced *old)
                                   route_access_check(list->r, old->table, true).lost_places);
         }
         for (unsigned i = 0; i < plan.n_upstreams; i++) {
-            (void)hash_map_put(&list->replaced, cluster_key(plan.upstreams[i]), true);
             if (replaced_suits_current_instances(old, &restrictions, plan.upstreams[i])) {
                 cluster_list_add(list, &plan, plan.upstreams[i]);
             } else if (hash_map_find(&list->names, cluster_key(plan.upstreams[i])) == NULL) {
@@ -424,7 +398,7 @@ static void cluster_list_add_replaced(struct cluster_list *list,
                                       uint64_t running_routes)
 {
     struct reg_reader *reader = list->r->reader;
-    struct route_changes changes = {list->r, .since = since, .running_routes = running_routes};
+    struct route_changes changes = {list->r, .since = since};
     route_changes_find(&changes);
     size_t n_routes = 0;
     for (size_t i = 0; i < changes.list.len && n_routes < REPLACED_ROUTES_MAX; i++) {
@@ -443,7 +417,6 @@ static void cluster_list_add_replaced(struct cluster_list *list,
         n_routes += old.table != NULL ? old.table->n : 0;
         replaced_finish(&old);
     }
-    list->has_gap = changes.has_gap;
     list->failed = list->failed || changes.failed;
     vector_fini(&changes.list);
 }
@@ -464,54 +437,6 @@ static void cluster_list_add_restored(struct cluster_list *list)
     replaced_finish(&old);
 }
 
-/* ---- clusters for a user's own routes ---- */
-
-struct history_probe {
-    struct reg_reader *reader;
-    bool is_readable;
-};
-
-static void probe_history(void *arg)
-{
-    struct history_probe *probe = arg;
-    probe->is_readable = reg_read_is_historical(probe->reader);
-}
-
-/* Returns true if the replaced routes include all generated routes that Envoy may have. */
-static bool knows_running_routes(const struct envoy_poll *poll)
-{
-    struct history_probe probe = {poll->r->reader, .is_readable = false};
-    if (poll->running == 0 ||
-        poll->running_routes >= reg_index(probe.reader, REG_W_ROUTES, slice_of(NULL, 0))) {
-        return true;
-    }
-    if (poll->running_routes > 0) {
-        reg_read_earlier(probe.reader, poll->running_routes, probe_history, &probe);
-    }
-    return probe.is_readable;
-}
-
-/* Adds the current clusters under their names without a hash, which a user's own routes and filters
- * can have. It skips a name that a replaced route has, because that route lacks the restrictions.
- * If Envoy may run unknown routes, it keeps the cluster that it has until it confirms new ones. */
-static void cluster_list_add_plain(struct cluster_list *list)
-{
-    list->adds_aliases = true;
-    for (unsigned i = 0; i < list->current->n_upstreams; i++) {
-        struct planned_upstream plain = *list->current->upstreams[i];
-        plain.text.len = 0;
-        if (hash_map_find(&list->replaced, cluster_key(&plain)) != NULL) {
-            continue;
-        }
-        if (list->has_gap) {
-            cluster_list_add_placeholder(list, &plain, ENVOY_NAME ".restored");
-        } else {
-            cluster_list_add(list, list->current, &plain);
-        }
-    }
-    list->adds_aliases = false;
-}
-
 /* ---- responses ---- */
 
 static uint64_t update_now_s(struct api_req *r)
@@ -526,8 +451,8 @@ void envoy_add_cluster_version(const struct envoy_poll *poll, struct buf *versio
     if (routes > reg_index_before(reader, RETENTION_MS, clock_wall_ns())) {
         buf_add_str(version, "-recent");
     }
-    if (poll->running == 0 || poll->running_routes >= routes) {
-        buf_add_str(version, ENVOY_CONFIRMED);
+    if (poll->running_routes > 0 && poll->running_routes < routes) {
+        buf_add_str(version, "-unconfirmed");
     }
 }
 
@@ -558,16 +483,7 @@ void envoy_render_cluster_update(const struct envoy_poll *poll,
         cluster_list_add_replaced(&list, since, poll->running_routes);
         cluster_list_add_restored(&list);
     }
-    /* Only a report closes a gap, because Envoy keeps its version while it gets a placeholder. */
-    if (knows_running_routes(poll) && (poll->has_report || !list.has_gap)) {
-        cluster_list_add_plain(&list);
-    }
-    if (poll->marker != NULL) {
-        json_emit(&list.json, "{@type:?,name:?,alt_stat_name:?,type:'STATIC'}", J(ENVOY_CLUSTER),
-                  J(poll->marker), J(ENVOY_MARKER));
-    }
-    out->failed = out->failed || list.failed || list.names.failed || list.replaced.failed;
-    hash_map_fini(&list.replaced);
+    out->failed = out->failed || list.failed || list.names.failed;
     hash_map_fini(&list.names);
 }
 

@@ -5,7 +5,6 @@ from dataclasses import dataclass, field
 
 AUTH_BY = "authentication"
 AUTHENTICATED = "authenticated"
-MARKER = "rollcall-marker."
 DERIVED_NAME = re.compile(r"\.-(?!pool-)")  # a published route can also have a pool in its name
 
 
@@ -68,7 +67,11 @@ def ports_of(assignment):
 
 
 class Envoy:
-    """Polls one type of resource at a time, when the test tells it to."""
+    """Polls one type of resource at a time, when the test tells it to.
+
+    With `warms`, a new or changed cluster waits for the step "warming", as it does for DNS. Its
+    previous form serves requests meanwhile, and routes that name it are accepted.
+    """
 
     KINDS = ("clusters", "endpoints", "routes")
 
@@ -76,9 +79,8 @@ class Envoy:
         self.node, self.versions, self.rejects = node, {}, set()
         self.identity = {"id": name, "metadata": {"rollcall": {"auth_by": AUTH_BY, **parameters}}}
         self.clusters, self.table = {}, None  # the ports of each cluster, and the routes
-        self.markers = set()  # the clusters without instances, which only order the updates
+        self.warms, self.warming = False, {}  # the next ports of each cluster that warms
         self.discovered = set()  # the clusters that poll their endpoints
-        self.service_names = {}  # with which they poll
         self.settle()
 
     def fetch(self, kind, key, names=()):
@@ -90,7 +92,7 @@ class Envoy:
 
     def poll_endpoints(self, names=None):
         for name in names or self.discovered:
-            if response := self.fetch("endpoints", name, [self.service_names[name]]):
+            if response := self.fetch("endpoints", name, [name]):
                 self.versions[name] = response["version_info"]
                 for assignment in response["resources"]:
                     self.clusters[name] = ports_of(assignment)
@@ -101,22 +103,26 @@ class Envoy:
         resources = {each["name"]: each for each in response["resources"]}
         assert len(resources) == len(response["resources"])
         self.clusters = {name: self.clusters[name] for name in self.clusters.keys() & resources}
-        self.markers = {name for name in resources if name.startswith(MARKER)}
-        before = {name: self.service_names[name] for name in self.discovered}
-        self.discovered = set()
+        self.warming = {name: self.warming[name] for name in self.warming.keys() & resources}
+        before, self.discovered = self.discovered, set()
         for name, cluster in resources.items():
             if "load_assignment" in cluster:
-                self.clusters[name] = ports_of(cluster["load_assignment"])
+                self.warming[name] = ports_of(cluster["load_assignment"])
             elif cluster.get("type") == "EDS":
+                self.warming.pop(name, None)
                 self.discovered.add(name)
-                self.service_names[name] = cluster["eds_cluster_config"].get("service_name", name)
-        for name in self.discovered:
-            if self.service_names[name] != before.get(name):  # it starts without instances
-                self.clusters[name] = []
-                self.versions.pop(name, None)
-                self.poll_endpoints([name])
+        if not self.warms:
+            self.poll_warming()
+        for name in self.discovered - before:  # it starts without instances
+            self.clusters[name] = []
+            self.versions.pop(name, None)
+            self.poll_endpoints([name])
         if not any("cluster_type" in cluster for cluster in resources.values()):
             self.versions["clusters"] = response["version_info"]
+
+    def poll_warming(self):
+        self.clusters |= self.warming
+        self.warming = {}
 
     def poll_routes(self):
         if not (response := self.fetch("routes", "routes", ["rollcall"])):
@@ -124,8 +130,7 @@ class Envoy:
         for table in response["resources"]:
             named = set(re.findall(r"'cluster': '([^']*)'", str(table)))
             named |= set(re.findall(r"'name': '([^']*)', 'weight'", str(table)))
-            named -= self.markers
-            if table.get("validate_clusters") and not named <= self.clusters.keys():
+            if table.get("validate_clusters") and not named <= {*self.clusters, *self.warming}:
                 return
             self.table = table
         self.versions["routes"] = response["version_info"]
@@ -137,6 +142,7 @@ class Envoy:
         """Fetch all resources, and confirm them."""
         for kind in self.KINDS * 3:
             self.poll(kind)
+        self.poll_warming()
 
     def send(self, path):
         """Return the ports that can receive the request, and what the request needs."""

@@ -317,7 +317,7 @@ ENVOY = {
     "clusters": typed(
         "config.cluster.v3.Cluster",
         "name type",
-        name={"type": "string", "pattern": r"(@rollcall|^rollcall-marker)(\.[0-9a-f]{16})?$"},
+        name={"type": "string", "pattern": r"@rollcall(\.[0-9a-f]{16})?$"},
         alt_stat_name=TEXT,
         type={"enum": ["EDS", "STATIC", "STRICT_DNS"]},
         dns_lookup_family=TEXT,
@@ -376,9 +376,10 @@ ENVOY = {
                         name=TEXT,
                         typed_config=typed(
                             "extensions.filters.network.http_connection_manager.v3.HttpConnectionManager",
-                            "stat_prefix rds http_filters",
+                            "stat_prefix rds http_filters early_header_mutation_extensions",
                             stat_prefix=TEXT,
                             use_remote_address={"const": True},
+                            early_header_mutation_extensions=arr({"type": "object"}, 1),
                             normalize_path={"const": True},
                             merge_slashes={"const": True},
                             strip_trailing_host_dot={"const": True},

@@ -7,7 +7,6 @@ import pytest
 
 from tests.support.harness import until
 from tests.system.console.helpers import NO_HISTORY
-from tests.system.routes.envoy_model import MARKER
 
 CLUSTERS = 300
 ENDPOINTS = "/v3/discovery:endpoints"
@@ -66,14 +65,10 @@ def route_to(node, subset, port=80):
     node.put("/v1/agent/service/register", {**body, "Meta": {"route-a": f"/a subset={subset}"}})
 
 
-def service_clusters(response):
-    return [each for each in response["resources"] if not each["name"].startswith(MARKER)]
-
-
 def cluster_ports(response):
     return sorted(
         (cluster["alt_stat_name"], each["endpoint"]["address"]["socket_address"]["port_value"])
-        for cluster in service_clusters(response)
+        for cluster in response["resources"]
         for each in cluster["load_assignment"]["endpoints"][0]["lb_endpoints"]
     )
 
@@ -91,7 +86,7 @@ def test_cluster_of_the_running_routes_stays_with_current_instances(server):
     node.put("/v1/agent/service/register", {"Name": "web", "Port": 82, "Tags": ["blue"]})
     assert cluster_ports(poll(node, "clusters", running)) == [("web..blue", 82)]
     node.put("/v1/agent/service/deregister/web")
-    assert service_clusters(poll(node, "clusters", running)) == []
+    assert poll(node, "clusters", running)["resources"] == []
 
 
 def test_cluster_without_a_route_does_not_stay_empty_with_discovery(server):
@@ -99,7 +94,7 @@ def test_cluster_without_a_route_does_not_stay_empty_with_discovery(server):
     route_to(node, "blue")
     running = poll(node, "clusters")
     route_to(node, "green")
-    clusters = service_clusters(poll(node, "clusters?endpoints=discovery", running))
+    clusters = poll(node, "clusters?endpoints=discovery", running)["resources"]
     assert [cluster["type"] for cluster in clusters] == ["EDS", "STATIC"]
     body = {"resource_names": ["web..blue@rollcall"]}
     body["version_info"] = node.call("POST", ENDPOINTS, body)["version_info"]
@@ -124,7 +119,7 @@ def test_split_routes_name_their_clusters_in_a_plain_route(server):
     assert "matcher" in split
     named = plain["routes"][0]["route"]["weighted_clusters"]["clusters"]
     clusters = poll(node, "clusters")["resources"]
-    assert len(named) == 101  # with the marker
+    assert len(named) == 100
     assert {each["name"] for each in named} == {each["name"] for each in clusters}
 
 

@@ -42,13 +42,17 @@ def give_all_to(node, version, versions):
     node.put("/v1/routes/split/web", {"Splits": splits})
 
 
-def assert_served_safely(envoy, versions):
+def assert_nothing_exposed(envoy, versions):
     """`versions` has the version of each port."""
     for path in PATHS:
         ports, needs = envoy.send(path)
-        assert ports, path
         for port in ports:
             assert needs >= VERSIONS[versions[port]][1].get(path, OPEN), (path, versions[port])
+
+
+def assert_served_safely(envoy, versions):
+    assert_nothing_exposed(envoy, versions)
+    assert all(envoy.send(path)[0] for path in PATHS)
 
 
 @pytest.mark.parametrize("mode", MODES)
@@ -171,36 +175,33 @@ def test_open_route_keeps_the_name_of_the_cluster(server):
     assert set(envoy.clusters) == before
 
 
-@pytest.mark.parametrize("mode", MODES)
-def test_own_routes_keep_the_cluster_without_a_hash(server, mode):
-    node = server()
-    start(node, "admin", BLUE)
-    envoy = Envoy(node, endpoints=mode)
-    assert "web@rollcall" in envoy.clusters
-    start(node, "billing", GREEN)
-    for kind in Envoy.KINDS * 3:
-        envoy.poll(kind)
-        assert "web@rollcall" in envoy.clusters
-    assert envoy.clusters["web@rollcall"] == [BLUE, GREEN]
+def test_warming_clusters_expose_nothing(server, seed):
+    rng, node = random.Random(seed), server()
+    versions = dict(enumerate(reversed(VERSIONS), BLUE))  # the service begins with restrictions
+    for port, version in versions.items():
+        start(node, version, port)
+    envoy = Envoy(node)
+    envoy.warms = True
+    for version in ["admin", "open", *rng.choices(list(VERSIONS), k=10)]:
+        give_all_to(node, version, VERSIONS)
+        for kind in (*Envoy.KINDS * 2, *rng.choices([*Envoy.KINDS, "warming"], k=3)):
+            envoy.poll(kind)
+            assert_nothing_exposed(envoy, versions)
+    envoy.settle()
+    assert_served_safely(envoy, versions)
 
 
-@pytest.mark.parametrize("mode", MODES)
-def test_own_routes_keep_their_cluster_while_envoy_starts(server, mode):
+def test_cluster_of_the_bootstrap_file_gets_the_instances_of_a_protected_service(server):
     node = server()
     start(node, "admin", BLUE)
-    envoy = Envoy(node, endpoints=mode)
-    envoy.versions.clear()
-    envoy.poll("clusters")
-    for port in (GREEN, OTHER):
-        start(node, "admin", port)
-        envoy.poll("clusters")
-        envoy.poll("endpoints")
-        assert port in envoy.clusters["web@rollcall"]
+    envoy = Envoy(node)
+    envoy.poll_endpoints(["web"])
+    assert envoy.clusters["web"] == [BLUE] and "web@rollcall" not in envoy.clusters
 
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("name", ["edge", ""], ids=["report", "no-report"])
-def test_open_routes_wait_until_the_alias_has_lost_the_protected_instances(server, mode, name):
+def test_open_routes_wait_for_a_cluster_without_the_protected_instances(server, mode, name):
     node = server()
     start(node, "all", GREEN)
     envoy = Envoy(node, name, endpoints=mode)
@@ -214,7 +215,7 @@ def test_open_routes_wait_until_the_alias_has_lost_the_protected_instances(serve
     assert envoy.send("/") == ([BLUE], OPEN)
 
 
-def test_open_routes_wait_for_an_alias_whose_routes_envoy_never_had(server):
+def test_open_routes_avoid_a_cluster_whose_routes_envoy_never_had(server):
     node = server()
     envoy = Envoy(node)
     start(node, "all", GREEN)
@@ -232,27 +233,11 @@ def test_no_request_fails_while_the_last_protected_instance_stops(server):
     for port, version in versions.items():
         start(node, version, port)
     envoy = Envoy(node)
-    envoy.versions.clear()  # a starting Envoy gets the alias at once
-    envoy.settle()
     stop(node, GREEN)
     for kind in ("routes", "clusters", "routes"):
         envoy.poll(kind)
         assert_served_safely(envoy, versions)
     assert envoy.send("/admin/x") == ([BLUE], OPEN)
-
-
-def test_confirmation_of_the_routes_updates_the_cluster_without_a_hash(server):
-    node = server()
-    start(node, "admin", BLUE)
-    envoy = Envoy(node)
-    envoy.versions.clear()
-    envoy.poll("clusters")
-    for version, port in (("billing", GREEN), ("billing", OTHER)):
-        start(node, version, port)
-        envoy.poll("clusters")
-    assert "web@rollcall" not in envoy.clusters  # Envoy may have loaded any routes meanwhile
-    envoy.settle()
-    assert envoy.clusters["web@rollcall"] == [BLUE, GREEN, OTHER]
 
 
 def test_envoy_without_a_report_gets_no_new_instance_for_its_open_routes(server):
@@ -285,7 +270,7 @@ def test_restore_keeps_the_instances_of_the_running_routes(server, query):
         start(node, version, port)
     give_all_to(node, "billing", versions.values())
     archive = node.request("GET", f"/v1/snapshot{query}").body
-    give_all_to(node, "admin", versions.values())
+    node.delete("/v1/routes/split/web")  # a current split would stay
     envoy = Envoy(node)
     node.put("/v1/snapshot", archive)
     until("the routes", lambda: node.request("GET", "/v1/routes").status == 200)
@@ -343,20 +328,6 @@ def test_restore_adds_no_instance_to_removed_routes_that_were_never_confirmed(se
     assert GREEN not in envoy.send("/")[0]
     envoy.settle()
     assert envoy.send("/") == ([GREEN], AUTH)
-    assert envoy.clusters["web@rollcall"] == [GREEN]
-
-
-def test_own_routes_keep_their_cluster_during_a_restore(server):
-    node = server()
-    start(node, "admin", BLUE)
-    envoy = Envoy(node)
-    archive = node.request("GET", "/v1/snapshot").body
-    start(node, "billing", GREEN)
-    envoy.settle()
-    node.put("/v1/snapshot", archive)
-    for kind in Envoy.KINDS * 3:
-        envoy.poll(kind)
-        assert "web@rollcall" in envoy.clusters
 
 
 def test_envoy_without_reports_accepts_clusters_after_a_restore(server):

@@ -114,7 +114,7 @@ def test_envoy_serves_scopes_only_to_the_listener_that_sends_them(node):
     table, routes = envoy_route_table(node, "public")
     assert routes["shop.scoped"]["direct_response"] == {"status": 403}
     assert "route" in routes["shop.private"]
-    assert {HEADER, "Remote-User"} <= set(table["internal_only_headers"])
+    assert {HEADER, "Remote-User", "X-Real-Ip", "Forwarded"} <= set(table["internal_only_headers"])
 
 
 def test_proxy_in_front_can_set_the_user_but_not_the_scopes(node):
