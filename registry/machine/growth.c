@@ -6,6 +6,7 @@
 #include "registry/machine/command_table.h"
 #include "registry/machine/command_type.h"
 #include "registry/prepared/prepared.h"
+#include "registry/routes/route_split.h"
 
 enum {
     ROW_OVERHEAD = 128,  /* bytes for the key and the index rows of a record */
@@ -83,6 +84,22 @@ static void count_tree(struct estimate *e, struct slice prefix)
     reg_iter_end(&it);
 }
 
+/* Returns true for the keys that a rollback writes: the split of a service, and the reports in
+ * which gateways confirm it. The existing services and reports limit their number. */
+static bool growth_is_rollback_key(struct estimate *e, struct slice key, bool exists)
+{
+    struct slice service;
+    struct reg_iter it;
+    struct reg_service instance;
+    if (!route_split_is_key(key, &service)) {
+        return exists && slice_starts(key, SLICE_LIT(GATEWAY_PREFIX));
+    }
+    reg_instances(e->rd, &it, service);
+    const bool has_instance = reg_instances_next(&it, &instance);
+    reg_iter_end(&it);
+    return exists || has_instance;
+}
+
 /* Counts an operation on one key. @in_tree: a recursive delete has counted the stored value. */
 static void count_key(struct estimate *e, const struct reg_kv_op *op, bool in_tree)
 {
@@ -91,6 +108,10 @@ static void count_key(struct estimate *e, const struct reg_kv_op *op, bool in_tr
     const uint64_t before = exists ? key_size(stored.key, stored.value) : 0;
     const uint64_t after = kv_deletes(op) ? 0 : key_size(op->key, op->value);
     const bool holds = exists && slice_ieq(stored.session, op->session);
+    if (kv_sets(op) && !in_tree && after <= GROWTH_SMALL &&
+        growth_is_rollback_key(e, op->key, exists)) {
+        return;
+    }
     e->out->sets_keys = e->out->sets_keys || kv_sets(op);
     if (op->verb == REG_KV_LOCK) {
         count_lock(e, before, after);

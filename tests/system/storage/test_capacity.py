@@ -250,6 +250,42 @@ def test_a_single_server_with_a_full_disk_rejects_growth(small_disk):
     until("free space", lambda: adds_key(s) and not unsettled_reason(s))
 
 
+@pytest.mark.parametrize("limit", ["disk", "state"])
+def test_a_canary_can_be_rolled_back_at_a_limit(server, small_disk, limit):
+    def report(index):
+        return status(s, "/v1/routes/gateways/edge", {"Format": "nginx", "Index": index})
+
+    def lookup(service):
+        return [each["Service"]["ID"] for each in s.get(f"/v1/health/service/{service}?passing")]
+
+    s = small_disk() if limit == "disk" else server(start=False, config=SMALL_STATE)
+    s.start()
+    for name, tag in itertools.product(("web", "api"), ("v1", "v2")):
+        instance = {"Name": name, "ID": f"{name}-{tag}", "Tags": [tag], "Port": 80}
+        s.put(REGISTER, instance | {"Meta": {"routes": f"/{name}/*"}})
+    for shares in (("v1=100", "v2=0"), ("v1=95", "v2=5")):
+        s.output("routes", "split", "web", *shares)
+    assert report(1) == 200
+    if limit == "disk":
+        s.disk_low.touch()
+    else:
+        fill(s)
+    until("the rejection", lambda: rejects_growth(s))
+
+    s.output("routes", "split", "-undo", "web")
+    for name in ("web", "api"):  # a repeated split, and a first one
+        s.output("routes", "split", name, "v1=100", "v2=0")
+        assert lookup(name) == [f"{name}-v1"]
+    assert report(s.get("/v1/routes/split/api")["ModifyIndex"]) == 200
+    assert "All gateways have applied it" in s.output("routes", "split", "-wait=30s", "web")
+
+    unknown = {"Splits": [{"Tag": "v1", "Weight": 100}]}
+    assert status(s, "/v1/routes/split/unknown?force", unknown) == 507
+    large = unknown | {"Lookups": True, "Padding": "x" * 5000}
+    assert status(s, "/v1/kv/routes/web/_split", large) == 507
+    assert status(s, "/v1/kv/rollcall/gateways/other", b"x") == 507
+
+
 @pytest.mark.long
 def test_full_disks_reject_writes_only_when_the_quorum_depends_on_them(small_disk):
     servers = Cluster(small_disk() for _ in range(3))
