@@ -204,7 +204,17 @@ static bool is_retired_agent(struct reg_reader *reader, const struct reg_kv *sav
     return is_retired;
 }
 
-bool report_add_key(struct restore_report *report, struct slice row, struct buf *kept_row)
+static void report_keep_split(struct restore_report *report, const struct reg_kv *current)
+{
+    struct buf row = BUF_INIT;
+    reg_kv_encode(&row, current);
+    buf_put_bytes(&report->current_splits, buf_slice(&row));
+    report->current_splits.failed = report->current_splits.failed || !buf_ok(&row);
+    report->n_current_splits++;
+    buf_fini(&row);
+}
+
+bool report_add_key(struct restore_report *report, struct slice row)
 {
     struct reg_kv saved;
     struct reg_kv current;
@@ -218,24 +228,33 @@ bool report_add_key(struct restore_report *report, struct slice row, struct buf 
     }
     (void)hash_map_put(&report->saved_keys, hash64(HASH64_INIT, saved.key), 0); /* sticky */
     reg_read_begin(report->reader);
-    const bool exists = route_split_entry(report->reader, service, &current);
-    const bool is_kept = split_guard_stops_service(report->reader, service, saved.value);
-    add_split(is_kept ? &report->kept_splits : &report->changed_splits, service,
+    const bool exists =
+        reg_kv_find(report->reader, saved.key, &current) && route_split_is_value(current.value);
+    const bool is_omitted =
+        exists || split_guard_stops_service(report->reader, service, saved.value);
+    add_split(is_omitted ? &report->kept_splits : &report->changed_splits, service,
               exists ? current.value : slice_of(NULL, 0), saved.value);
-    if (is_kept && exists && slice_eq(current.key, saved.key)) {
-        current.session =
-            slice_of(NULL, 0); /* the archive may lack it; the merge keeps its locks */
-        reg_kv_encode(kept_row, &current);
+    if (exists) {
+        report_keep_split(report, &current);
     }
     reg_read_end(report->reader);
-    return is_kept;
+    return is_omitted;
 }
 
-static void add_removed_split(void *arg, struct slice service, const struct reg_kv *current)
+/* Keeps a split that the archive lacks. An undo removes it if the latest restore may have added
+ * it. */
+static void report_add_unsaved_split(void *arg, struct slice service, const struct reg_kv *current)
 {
     struct restore_report *report = arg;
-    if (hash_map_find(&report->saved_keys, hash64(HASH64_INIT, current->key)) == NULL) {
-        add_split(&report->changed_splits, service, current->value, slice_of(NULL, 0));
+    if (hash_map_find(&report->saved_keys, hash64(HASH64_INIT, current->key)) != NULL) {
+        return;
+    }
+    const bool is_kept =
+        !report->is_undo || current->modify_index > reg_restored_index(report->reader);
+    add_split(is_kept ? &report->kept_splits : &report->changed_splits, service, current->value,
+              slice_of(NULL, 0));
+    if (is_kept) {
+        report_keep_split(report, current);
     }
 }
 
@@ -270,7 +289,7 @@ int report_end(struct restore_report *report, bool find_removed)
         list_removed(report);
     }
     reg_read_begin(report->reader);
-    route_splits_each(report->reader, add_removed_split, report);
+    route_splits_each(report->reader, report_add_unsaved_split, report);
     list_removed_previews(report);
     reg_read_end(report->reader);
     reg_reader_close(report->reader);
@@ -279,7 +298,7 @@ int report_end(struct restore_report *report, bool find_removed)
     const bool complete = buf_ok(&report->kept) && buf_ok(&report->restored.listed) &&
                           buf_ok(&report->removed.listed) && buf_ok(&report->revoked.listed) &&
                           buf_ok(&report->changed_splits.listed) &&
-                          buf_ok(&report->kept_splits.listed) &&
+                          buf_ok(&report->kept_splits.listed) && buf_ok(&report->current_splits) &&
                           buf_ok(&report->changed_previews.listed) && !report->saved_keys.failed;
     return complete ? rc : E_NOMEM;
 }
@@ -339,6 +358,7 @@ void report_fini(struct restore_report *report)
     buf_fini(&report->revoked.listed);
     buf_fini(&report->changed_splits.listed);
     buf_fini(&report->kept_splits.listed);
+    buf_fini(&report->current_splits);
     buf_fini(&report->changed_previews.listed);
     hash_map_fini(&report->saved_keys);
 }

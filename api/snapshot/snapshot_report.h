@@ -38,6 +38,7 @@ struct report_previews {
 struct restore_report {
     struct reg_reader *reader;
     bool restores_revoked; /* the restore has REG_RESTORE_REVOKED; set it before report_begin() */
+    bool is_undo;          /* the archive is an undo copy; set it before report_begin() */
     bool keeps_management; /* the restore leaves the current management tokens unchanged */
     bool keeps_global;     /* the restore leaves the global tokens unchanged */
     bool has_replica;      /* the archive has ACLs that were replicated from a primary */
@@ -51,7 +52,9 @@ struct restore_report {
     uint64_t deregistered;        /* instances that stay deregistered */
     struct hash_map saved_keys;   /* the hashes of the archive's keys of splits and previews */
     struct report_splits changed_splits;
-    struct report_splits kept_splits; /* the saved ones would stop their services */
+    struct report_splits kept_splits; /* they differ from the archive, and stay as they are */
+    struct buf current_splits;        /* the row of each split that stays, by buf_put_bytes() */
+    uint64_t n_current_splits;
     struct report_previews changed_previews;
 };
 
@@ -61,9 +64,9 @@ int report_begin(struct restore_report *report, struct reg *store, bool is_secon
 /* Compares one valid row of the archive's table "acl". */
 void report_add_acl(struct restore_report *report, struct slice row);
 /* Compares one valid row of the archive's table "kv". Returns true if it must not be restored: a
- * traffic split that would stop its service, or the report of a retired snapshot agent. For a
- * split, it appends the row of the current one to @kept_row, if there is one. */
-bool report_add_key(struct restore_report *report, struct slice row, struct buf *kept_row);
+ * traffic split whose service has a current one or would stop, or the report of a retired snapshot
+ * agent. */
+bool report_add_key(struct restore_report *report, struct slice row);
 /* Returns true, and counts the instance, if this cluster has recorded the deregistration of the
  * instance in @row, a valid row of the archive's table "services". */
 bool report_is_deregistered(struct restore_report *report, struct slice row);

@@ -86,24 +86,17 @@ static int examine_row(struct restoring *w, unsigned table, struct slice key, st
     if (rc != 0 || (restoring_is_kv_only(w) && !reg_restore_is_kv_table(name))) {
         return rc;
     }
-    struct buf replacement = BUF_INIT;
-    bool is_replaced = false;
+    bool is_omitted = false;
     if (strcmp(name, "acl") == 0) {
         report_add_acl(&w->report, value);
     } else if (strcmp(name, "kv") == 0) {
-        is_replaced = report_add_key(&w->report, value, &replacement);
+        is_omitted = report_add_key(&w->report, value);
     } else if (strcmp(name, "services") == 0 && omits_deregistered(w)) {
-        is_replaced = report_is_deregistered(&w->report, value);
+        is_omitted = report_is_deregistered(&w->report, value);
     }
-    if (is_replaced) {
-        buf_put_u64(&w->replaced, w->position);
-        buf_put_bytes(&w->replaced, buf_slice(&replacement));
-    }
-    const bool has_memory = buf_ok(&replacement) && buf_ok(&w->replaced);
-    const bool is_omitted = is_replaced && replacement.len == 0;
-    buf_fini(&replacement);
-    if (!has_memory || is_omitted) {
-        return has_memory ? 0 : E_NOMEM;
+    if (is_omitted) {
+        buf_put_u64(&w->omitted, w->position);
+        return buf_ok(&w->omitted) ? 0 : E_NOMEM;
     }
     w->rows++;
     w->bytes += key.len + value.len;
@@ -116,18 +109,32 @@ static int examine_row(struct restoring *w, unsigned table, struct slice key, st
 
 /* The second reading: applies the decision of examine_row() to the current row. Returns false if
  * the row is left out. */
-static bool select_row(struct restoring *w, unsigned table, struct slice *value)
+static bool select_row(struct restoring *w, unsigned table)
 {
-    struct rd next = w->next_replaced;
+    struct rd next = w->next_omitted;
     if (rd_left(&next) > 0 && rd_u64(&next) == w->position) {
-        *value = rd_bytes(&next);
-        w->next_replaced = next;
-        return value->len > 0;
+        w->next_omitted = next;
+        return false;
     }
     if (w->omits_past && table >= w->past_from) {
         return false;
     }
     return !restoring_is_kv_only(w) || reg_restore_is_kv_table(w->header.tables[table - 1]);
+}
+
+static int restoring_add_row(struct restoring *w,
+                             unsigned table,
+                             struct slice key,
+                             struct slice value)
+{
+    if (w->piece.len > 0 && w->piece.len + key.len + value.len > PIECE_SIZE) {
+        int rc = restoring_propose_piece(w);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    state_row_encode(&w->piece, table, key, value);
+    return buf_ok(&w->piece) ? 0 : E_NOMEM;
 }
 
 static int on_row(void *arg, unsigned table, struct slice key, struct slice value)
@@ -137,17 +144,7 @@ static int on_row(void *arg, unsigned table, struct slice key, struct slice valu
     if (!w->proposing) {
         return examine_row(w, table, key, value);
     }
-    if (!select_row(w, table, &value)) {
-        return 0;
-    }
-    if (w->piece.len > 0 && w->piece.len + key.len + value.len > PIECE_SIZE) {
-        int rc = restoring_propose_piece(w);
-        if (rc != 0) {
-            return rc;
-        }
-    }
-    state_row_encode(&w->piece, table, key, value);
-    return buf_ok(&w->piece) ? 0 : E_NOMEM;
+    return select_row(w, table) ? restoring_add_row(w, table, key, value) : 0;
 }
 
 /* For clients, by the metrics, and for the log. */
@@ -254,9 +251,20 @@ static int check_fits(struct restoring *w)
     return restoring_check_room(w);
 }
 
+/* Returns the position of the table "kv" in the archive's header, from 1, or 0 if it is missing. */
+static unsigned restoring_kv_table(const struct restoring *w)
+{
+    unsigned table = w->header.n_tables;
+    while (table > 0 && strcmp(w->header.tables[table - 1], "kv") != 0) {
+        table--;
+    }
+    return table;
+}
+
 static int examine_archive(struct restoring *w)
 {
     w->consul = consul_import_new(&w->consul_options);
+    w->report.is_undo = w->undoes != 0;
     int rc =
         w->consul == NULL ? E_NOMEM : report_begin(&w->report, w->server->store, w->is_secondary);
     if (rc != 0) {
@@ -267,6 +275,7 @@ static int examine_archive(struct restoring *w)
     if (report_end(&w->report, rc == 0 && !restoring_is_kv_only(w)) != 0 && rc == 0) {
         rc = err_set(&w->e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
+    w->rows += restoring_kv_table(w) != 0 ? w->report.n_current_splits : 0;
     return rc;
 }
 
@@ -400,6 +409,34 @@ static void settle_copy(struct restoring *w)
 
 /* ---- the restore ---- */
 
+/* Adds the rows of the splits that stay. It reads them again, because an operator may have rolled
+ * back a canary while the archive was proposed. */
+static int restoring_add_current_splits(struct restoring *w)
+{
+    const unsigned table = restoring_kv_table(w);
+    struct reg_reader *reader = NULL;
+    struct buf row = BUF_INIT;
+    struct rd it = rd_of(buf_slice(&w->report.current_splits));
+    struct reg_kv split;
+    struct reg_kv newer;
+    int rc = reg_reader_open(w->server->store, NULL, NULL, &reader);
+    while (rc == 0 && table != 0 && rd_left(&it) > 0 && reg_kv_decode(rd_bytes(&it), &split) == 0) {
+        reg_read_begin(reader);
+        struct reg_kv *entry = reg_kv_find(reader, split.key, &newer) ? &newer : &split;
+        entry->session = slice_of(NULL, 0); /* the archive may lack it; the merge keeps its locks */
+        buf_reset(&row);
+        reg_kv_encode(&row, entry);
+        reg_read_end(reader);
+        /* The state machine derives the key of a row from its record. */
+        rc = buf_ok(&row) ? restoring_add_row(w, table, SLICE_LIT("-"), buf_slice(&row)) : E_NOMEM;
+    }
+    if (reader != NULL) {
+        reg_reader_close(reader);
+    }
+    buf_fini(&row);
+    return rc != 0 && w->e.text[0] == '\0' ? err_set(&w->e, rc, "%s", err_text(rc)) : rc;
+}
+
 static int propose_all(struct restoring *w)
 {
     struct errmsg
@@ -410,11 +447,14 @@ static int propose_all(struct restoring *w)
     if (rc == 0) {
         w->proposing = true;
         w->position = 0;
-        w->next_replaced = rd_of(buf_slice(&w->replaced));
+        w->next_omitted = rd_of(buf_slice(&w->omitted));
         rc = read_archive(w, &ignored);
     }
     if (rc == 0 && !restoring_is_kv_only(w)) {
         snapshot_consul_check_cluster(w->consul, w->server);
+    }
+    if (rc == 0) {
+        rc = restoring_add_current_splits(w);
     }
     if (rc == 0) {
         rc = restoring_propose_piece(w);
@@ -491,8 +531,8 @@ static int apply_archive(struct restoring *w)
                  w->report.revoked.count);
     }
     if (w->report.kept_splits.count > 0) {
-        log_warn("agent",
-                 "The restore omitted traffic splits that would have stopped their services: "
+        log_info("agent",
+                 "The restore kept traffic splits that differ from the snapshot: "
                  "splits=%" PRIu64,
                  w->report.kept_splits.count);
     }
@@ -528,7 +568,7 @@ static void attempt_restore(struct restoring *w)
         (void)!ftruncate(w->fd, 0); /* here, as a long file takes a while to go */
     }
     w->status = rc;
-    buf_fini(&w->replaced);
+    buf_fini(&w->omitted);
     buf_fini(&w->piece);
     buf_fini(&w->header_body);
 }

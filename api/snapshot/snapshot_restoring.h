@@ -32,10 +32,8 @@ struct restoring {
     struct consul_import_options consul_options;
     struct acl_salts salts;       /* consul_options points to the current one */
     struct consul_import *consul; /* exists from the first reading on */
-    /* For each row that is not restored as saved: its u64 position among the archive's rows, and
-     * the value that replaces it, by buf_put_bytes(). An empty value omits the row. */
-    struct buf replaced;
-    struct rd next_replaced;
+    struct buf omitted; /* the u64 position of each row of the archive that is not restored */
+    struct rd next_omitted;
     uint64_t position; /* of the current row in the archive, from 1 */
     int fd;            /* borrowed, except that of an undo copy; -1: an empty body */
     uint64_t bytes;    /* of rows */

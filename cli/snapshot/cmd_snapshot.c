@@ -394,9 +394,7 @@ static void add_release_changes(struct buf *out, const json_t *report, bool is_d
 {
     add_split_list(out, is_dry_run ? "Traffic splits to change" : "Traffic splits changed",
                    json_object_get(report, "SplitsChanged"), false);
-    add_split_list(out,
-                   is_dry_run ? "Traffic splits to skip, because they use no passing instance"
-                              : "Traffic splits skipped, because they use no passing instance",
+    add_split_list(out, is_dry_run ? "Traffic splits to keep" : "Traffic splits kept",
                    json_object_get(report, "SplitsKept"), true);
     add_preview_list(out, is_dry_run ? "Previews to change" : "Previews changed",
                      json_object_get(report, "PreviewsChanged"));
@@ -590,9 +588,9 @@ const struct cli_command cli_snapshot_restore = {
         "The server "
         "saves the current state first, and the command prints how to undo the restore.\n"
         "\n"
-        "The command first lists the traffic splits and previews that will change. It skips a "
-        "saved split that "
-        "would leave a running service without a usable instance.\n"
+        "Current traffic splits stay, so that a canary that was rolled back does not resume. A "
+        "service without a split gets its saved one, unless that would leave it without a usable "
+        "instance. The command first lists these splits, and the previews that will change.\n"
         "\n"
         "FILE can also be a Consul snapshot. Its instances keep their saved health, and the "
         "command lists the data that it dropped.",

@@ -1,6 +1,7 @@
 """The API and the command of traffic splits, and what operators are told about them."""
 
 import json
+import re
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -172,7 +173,7 @@ def test_permissions_through_a_client_agent(server, client_agent):
     assert ":8001 " in text and ":9000 " not in text
 
 
-def test_restore_names_the_changed_splits(server, tmp_path):
+def test_restore_and_its_undo_keep_the_current_splits(server, tmp_path):
     node = with_canary(server())
     for service in ("kept", "deleted", SERVICE):
         split(node, "-force", service, "stable=95", "canary=5")
@@ -181,13 +182,17 @@ def test_restore_names_the_changed_splits(server, tmp_path):
     split(node, "-delete", "deleted")
     split(node, "-force", "added", "blue=100")
     report = node.output("snapshot", "restore", tmp_path / "backup")
-    assert "Traffic splits changed (3):" in report
-    assert "orders: from stable=100 canary=0 to stable=95 canary=5" in report
+    assert "Traffic splits changed (1):" in report and "Traffic splits kept (2):" in report
     assert "deleted: from no split to stable=95" in report
-    assert "added: from blue=100 to no split" in report
-    assert weights(node) == {8001: 19, 9000: 1}
-    split(node, "-undo", SERVICE)
+    assert "orders: keeps stable=100 canary=0 instead of stable=95 canary=5" in report
+    assert "added: keeps blue=100 instead of no split" in report
     assert weights(node) == {8001: 1}
+
+    split(node, "-force", "later", "blue=100")
+    undo = re.search(r"-undo=[^\s']+", report.replace("'", ""))[0]
+    assert "deleted: from stable=95 canary=5 to no" in node.output("snapshot", "restore", undo)
+    services = {each["Service"] for each in node.get("/v1/routes/splits")}
+    assert services == {"added", "kept", "later", SERVICE} and weights(node) == {8001: 1}
 
 
 @pytest.mark.long

@@ -222,11 +222,10 @@ def delete_with_many_keys(node):
 
 
 REMOVALS = {
-    "delete": lambda node, _: node.delete(KEY),
-    "recursive delete": lambda node, _: node.delete("/v1/kv/routes/?recurse"),
-    "large recursive delete": lambda node, _: delete_with_many_keys(node),
-    "option": lambda node, _: node.put(KEY, document(lookups=False, v2=100)),
-    "restore": lambda node, snapshot: node.request("PUT", "/v1/snapshot", snapshot),
+    "delete": lambda node: node.delete(KEY),
+    "recursive delete": lambda node: node.delete("/v1/kv/routes/?recurse"),
+    "large recursive delete": delete_with_many_keys,
+    "option": lambda node: node.put(KEY, document(lookups=False, v2=100)),
 }
 
 
@@ -240,7 +239,9 @@ def test_lookups_and_blocking_queries_follow_the_key(node, removal):
             assert blocked.result() == expected
         until("DNS", lambda: resolved(node) == expected)
 
-    snapshot = node.request("GET", "/v1/snapshot").body
     assert resolved(node) == ALL
     follows(lambda: set_split(node, v2=100), "a1 a2")
-    follows(lambda: REMOVALS[removal](node, snapshot), ALL)
+    snapshot = node.request("GET", "/v1/snapshot").body
+    follows(lambda: REMOVALS[removal](node), ALL)
+    if removal == "delete":
+        follows(lambda: node.put("/v1/snapshot", snapshot), "a1 a2")
