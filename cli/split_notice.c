@@ -31,8 +31,7 @@ unsigned split_notice_group(const struct route_split *split, const json_t *tags)
     return split->n_groups;
 }
 
-/* Sends @q, and returns its result, or NULL. */
-static const json_t *split_notice_send(struct cli_request *q)
+const json_t *split_notice_send(struct cli_request *q)
 {
     q->is_auxiliary = true;
     q->client.deadline_ms = clock_mono_ms() + REQUEST_TIMEOUT_MS;

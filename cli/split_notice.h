@@ -14,6 +14,9 @@ bool split_notice_parse(struct cli_call *call, const json_t *response, struct ro
 /* Returns the position of the group of an instance with @tags, as route_split_group() does. */
 unsigned split_notice_group(const struct route_split *split, const json_t *tags);
 
+/* Sends @q for a warning, with a short timeout. Returns its result, or NULL. */
+const json_t *split_notice_send(struct cli_request *q);
+
 /* Warns on standard error if the split of @service gives no requests to passing instances among
  * @entries. */
 void split_notice_unused(struct cli_call *call, const char *service, const json_t *entries);

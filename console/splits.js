@@ -15,7 +15,7 @@ const SERVICES_SHOWN = 10;
 /** An invalid split has no groups. @typedef {{ Service: string, Key: string, ModifyIndex: number, Splits: Group[], Other: Group, Lookups?: boolean, Warnings: string[] }} Split */
 /**
  * The state of the dialog. base: the split that a write replaces. step: the question or error that the dialog shows.
- * lookups: the new value of that option. Without it, the server keeps the stored value.
+ * lookups: the new value of that option. Without it, the server keeps the stored value, or uses true for a new split.
  * @typedef {{ service: string, base?: Split, rows: Group[], lookups?: boolean, note: string, step?: 'conflict' | 'force' | 'delete' | 'error', message?: string, busy?: boolean }} Form
  */
 
@@ -28,7 +28,7 @@ export const splitOf = (service) => allSplits()?.find((split) => split.Key === s
 /** Returns the requested shares: "stable 95%, canary 5%". @param {Group[]} groups */
 export const describeSplit = (groups) => groups.map((group) => `${group.Tag} ${group.Weight}%`).join(', ') || 'invalid';
 /** Returns the callers to which a split applies. @param {Split} split */
-const splitScope = (split) => (split.Lookups ? 'gateways, DNS and health queries' : 'gateways only');
+const splitScope = (split) => (split.Lookups ? 'gateways, DNS and health queries' : 'gateways only. Consumers that use DNS, health queries or xDS ignore it');
 /** @param {Split} split */
 const warnings = (split) => split.Warnings.map((text) => html`<p class="cause">${sign('warning', true)} ${text}.</p>`);
 
@@ -62,7 +62,7 @@ async function write(form, groups, force = false) {
     say(result, canUndo ? undo : undefined);
   } else {
     const step = response.status === 409 ? 'force' : error ? 'error' : 'conflict';
-    if (!current) form.lookups ??= base?.Lookups; // the server has no value to keep
+    if (!current && base?.Splits.length) form.lookups ??= base.Lookups; // the server has no value to keep
     Object.assign(form, { base: current, step, message: error?.Message });
     ask(() => splitDialog(form));
   }
@@ -91,7 +91,7 @@ function stepNotice(form) {
 function splitDialog(form) {
   const { service, base, rows } = form;
   const tags = read(`x/explain?${new URLSearchParams({ service, limit: '1' })}`, { still: true }).data?.Tags ?? [];
-  const lookups = form.lookups ?? !!base?.Lookups;
+  const lookups = form.lookups ?? (!base?.Splits.length || !!base.Lookups);
   const total = rows.reduce((sum, row) => sum + +row.Weight, 0);
   /** A confirmation applies only to the rows for which it was requested. @param {Group[]} changed */
   const edit = (changed) => void Object.assign(form, { rows: changed, step: form.step === 'conflict' ? form.step : undefined });
@@ -132,13 +132,12 @@ function splitDialog(form) {
 
 // ---- parts of screens ----
 
-/** Returns the button that opens the dialog, if the service has instances or a split. @param {string} service @param {{ Routes: number }} [summary] of its instances */
+/** Returns the button that opens the dialog, if the service has instances or a split. @param {string} service @param {object} [summary] of its instances */
 export function splitButton(service, summary) {
   const base = splitOf(service);
   if (!base && !(summary && allSplits())) return null;
   const rows = base?.Splits.length ? base.Splits : [100, 0].map((Weight) => ({ Tag: '', Weight }));
-  // Without a route, only a split for lookups has an effect.
-  const form = { service, base, rows, lookups: base || summary?.Routes ? undefined : true, note: '' };
+  const form = { service, base, rows, note: '' };
   const blocked = service.includes('/') ? 'A name with "/" cannot have a split' : writeBlocked('service', service) || writeBlocked('key', splitKey(service));
   return button('Split traffic…', () => ask(() => splitDialog(form)), blocked);
 }
@@ -169,6 +168,6 @@ export function splitList() {
   /** @param {Group} group */
   const share = ({ Tag, Weight, Share }) => `${Tag} ${Weight}%${Share === Weight ? '' : ` (effective: ${Share}%)`}`;
   /** @param {Split} split */
-  const item = (split) => html`<li><a href=${to(['service', split.Service])}>${split.Service}</a>: ${split.Splits.map(share).join(', ')}${split.Lookups && html` <span class="dim">(also for lookups)</span>`}${warnings(split)}</li>`;
+  const item = (split) => html`<li><a href=${to(['service', split.Service])}>${split.Service}</a>: ${split.Splits.map(share).join(', ')}${!split.Lookups && html` <span class="dim">(gateways only)</span>`}${warnings(split)}</li>`;
   return splits.length > 0 && html`<section class="split-list"><h2>Traffic splits</h2><ul>${shown.map(item)}</ul>${note}</section>`;
 }

@@ -95,7 +95,7 @@ void explain_add_split_note(const struct explain *x, struct buf *note)
     }
     buf_add_str(note, "The traffic split is ");
     route_split_describe(note, &x->split);
-    buf_add_str(note, x->split.for_lookups ? ", with the option -lookups. " : ". ");
+    buf_add_str(note, ". ");
     if (x->interface == EXPLAIN_GATEWAY) {
         explain_add_gateway_shares(x, note);
     } else if (x->is_split) {
@@ -103,6 +103,6 @@ void explain_add_split_note(const struct explain *x, struct buf *note)
     } else if (x->split.for_lookups) {
         buf_add_str(note, "It does not apply to a lookup with a tag.");
     } else {
-        buf_add_str(note, "It applies only to gateways, because it lacks the option -lookups.");
+        buf_add_str(note, "It applies only to gateways, because it has -lookups=false.");
     }
 }

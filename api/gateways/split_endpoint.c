@@ -28,7 +28,6 @@ struct split_view {
     struct slice service;
     struct route_split split;
     struct split_state state;
-    bool has_route;
     unsigned n_differing; /* routes with other shares than @state */
 };
 
@@ -194,10 +193,6 @@ static void split_put_warnings(struct split_view *view)
     }
     if (split->for_lookups) {
         split_put_lookups_warnings(view);
-    } else if (!view->has_route) {
-        json_emit(j,
-                  "'The split has no effect, because the service has no route without subset=. "
-                  "To apply it to DNS, health queries and xDS, use -lookups'");
     }
     json_arr_end(j);
     buf_fini(&text);
@@ -242,8 +237,8 @@ static void split_put(struct split_listing *listing,
         return;
     }
     (void)route_split_parse(entry->value, &view.split, NULL); /* it is valid */
-    view.has_route = split_state_of_service(r->reader, split, service,
-                                            r->server->settings.route_imports, &view.state);
+    (void)split_state_of_service(r->reader, split, service, r->server->settings.route_imports,
+                                 &view.state);
     for (unsigned i = 0; i < split->n_groups; i++) {
         json_emit(j, "{Tag:?,Weight:?,Instances:?,Share:?}", J(slice_str(split->groups[i].tag)),
                   J(split->groups[i].percent), J(state->counts[i]),

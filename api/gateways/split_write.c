@@ -2,7 +2,8 @@
  * saved and recorded in history like any key.
  *
  * A PUT can omit Lookups or Splits, which then keeps its stored value. It is therefore always a
- * check-and-set against the version that it has read, and starts again if that was replaced. */
+ * check-and-set against the version that it has read, and starts again if that was replaced. In a
+ * new split, Lookups is true by default. */
 #include <inttypes.h>
 
 #include "api/endpoints/common.h"
@@ -29,7 +30,7 @@ struct split_stored {
     uint64_t index; /* 0: the key does not exist */
     bool is_route;  /* it holds a pinned route */
     bool is_valid;
-    struct route_split split; /* even an invalid one can have `for_lookups` */
+    struct route_split split;
 };
 
 /* Returns the key of the service in the path, or an empty slice after it has sent an error. */
@@ -79,7 +80,7 @@ static bool split_merge(struct api_req *r,
         write->split = stored->split;
     }
     write->split.for_lookups = write->option == SPLIT_OPTION_ABSENT
-                                   ? stored->split.for_lookups
+                                   ? !stored->is_valid || stored->split.for_lookups
                                    : write->option == SPLIT_OPTION_TRUE;
     return true;
 }

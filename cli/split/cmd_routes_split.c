@@ -3,15 +3,19 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
+#include "base/escape.h"
 #include "cli/show.h"
 #include "cli/split/split_complete.h"
 #include "cli/split/split_gateways.h"
 #include "cli/split/split_output.h"
 #include "cli/split/split_request.h"
 #include "cli/split/split_servers.h"
+#include "cli/split_notice.h"
 #include "cli/wait.h"
 #include "registry/acl/acl_rules.h"
 #include "registry/routes/route_split.h"
+
+enum { DIRECT_CALLERS_SHOWN = 10 }; /* the most frequent ones */
 
 struct split_values {
     struct split_write write;
@@ -31,14 +35,15 @@ static const struct flag split_flags[] = {
     {"delete", FLAG_BOOL, offsetof(struct split_values, deletes), NULL,
      "Delete the split. All passing instances then receive requests, also those that had 0%."},
     {"force", FLAG_BOOL, offsetof(struct split_values, write.force), NULL,
-     "Give a share also to a tag without a passing instance, or override a refusal of -lookups."},
+     "Give a share also to a tag without a passing instance, or let lookups become empty."},
     {"format", FLAG_STRING, offsetof(struct split_values, format), "{pretty|json}",
      "Output format: pretty (default) or json."},
     {"history", FLAG_BOOL, offsetof(struct split_values, history), NULL,
      "List the earlier splits of the service, with their authors."},
     {"lookups", FLAG_BOOL_TEXT, offsetof(struct split_values, lookups), NULL,
-     "Apply the split also to DNS, to health queries with `?passing`, to xDS and to the C library. "
-     "Later changes keep this option until you give -lookups=false."},
+     "Apply the split to DNS, to health queries with `?passing`, to xDS and to the C library. This "
+     "is the default for a new split. With -lookups=false, it applies only to gateways. Later "
+     "changes keep the value."},
     {"note", FLAG_STRING, offsetof(struct split_values, write.note), "text",
      "Reason for the change, shown by -history."},
     {"skip-unreachable", FLAG_BOOL, offsetof(struct split_values, write.skips_unreachable), NULL,
@@ -47,10 +52,9 @@ static const struct flag split_flags[] = {
     {"undo", FLAG_BOOL, offsetof(struct split_values, undo), NULL,
      "Return to the percentages from before the latest change. A second -undo reverses the first."},
     {"wait", FLAG_STRING, offsetof(struct split_values, wait), "duration",
-     "Wait until all gateways have reported the split, and fail after this time. A split for "
-     "lookups also waits for all servers that are not stopped, but not for client agents, gRPC "
-     "clients or DNS caches. With -complete, it limits the whole command, and the default "
-     "is " SPLIT_COMPLETE_WAIT "."},
+     "Wait until all gateways, and all servers that are not stopped, have applied the split, and "
+     "fail after this time. It does not wait for client agents, gRPC clients or DNS caches. With "
+     "-complete, it limits the whole command, and the default is " SPLIT_COMPLETE_WAIT "."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -111,6 +115,31 @@ static int split_confirm(struct cli_call *call, const json_t *split)
     return status;
 }
 
+/* Names the clients that have looked up the service, because its split applies only to gateways. */
+static void split_warn_of_direct_callers(struct cli_call *call)
+{
+    struct cli_request *q = cli_get(call, "/v1/x/list/readers");
+    cli_param(q, "service", call->args[0]);
+    const json_t *rows = json_object_get(split_notice_send(q), "Rows");
+    struct buf *names = cli_buf(call);
+    size_t n = 0;
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        if (strcmp(object_str(row, "How"), "gateway") != 0 && n++ < DIRECT_CALLERS_SHOWN) {
+            buf_add_str(names, n > 1 ? ", " : "");
+            escape_add(names, slice_str(object_str(row, "Reader")), ESCAPE_FIELD);
+            buf_printf(names, " (%s)", object_str(row, "How"));
+        }
+    }
+    if (n > 0) {
+        (void)cli_error(
+            "Warning: these direct callers ignore the split: %s%s. To include them, run `%s routes "
+            "split -lookups %s`.",
+            cli_string(names), n > DIRECT_CALLERS_SHOWN ? " and others" : "", call->program,
+            call->args[0]);
+    }
+}
+
 /* Prints the response @q of split_read(), unless it is NULL, and implements -wait. */
 static int split_show(struct cli_call *call, const struct cli_request *q)
 {
@@ -121,6 +150,9 @@ static int split_show(struct cli_call *call, const struct cli_request *q)
     int status;
     if (q->json != NULL) {
         status = cli_show_json(call, v->format, q->json, split_pretty);
+        if (!object_bool(q->json, "Lookups")) {
+            split_warn_of_direct_callers(call);
+        }
     } else if (cli_format_is_json(v->format)) {
         status = cli_println("null");
     } else {
@@ -174,24 +206,6 @@ static json_t *split_groups(struct cli_call *call)
     return groups;
 }
 
-/* Warns about the instances without a share of @split, which no longer applies to lookups. */
-static void split_warn_of_returned(const json_t *split)
-{
-    const json_t *groups = json_object_get(split, "Splits");
-    long long count = 0;
-    for (size_t i = 0; i <= json_array_size(groups); i++) {
-        const json_t *group = i < json_array_size(groups) ? json_array_get(groups, i)
-                                                          : json_object_get(split, "Other");
-        if (json_number_value(json_object_get(group, "Share")) <= 0) {
-            count += object_int(group, "Instances");
-        }
-    }
-    if (count > 0) {
-        (void)cli_error("Warning: lookups now also return %lld passing %s without a share.", count,
-                        count == 1 ? "instance" : "instances");
-    }
-}
-
 /* Stores @groups as split_store() does, and prints the result. */
 static int split_change(struct cli_call *call, json_t *groups, const struct split_write *write)
 {
@@ -203,11 +217,7 @@ static int split_change(struct cli_call *call, json_t *groups, const struct spli
         }
         v->ended = object_bool(current->json, "Lookups") ? current->json : NULL;
     }
-    const struct cli_request *q = split_store(call, groups, write);
-    if (q != NULL && v->ended != NULL) {
-        split_warn_of_returned(q->json);
-    }
-    return split_show(call, q);
+    return split_show(call, split_store(call, groups, write));
 }
 
 static int split_set(struct cli_call *call)
@@ -228,9 +238,6 @@ static int split_delete(struct cli_call *call)
         return 1;
     }
     v->ended = object_bool(current->json, "Lookups") ? current->json : NULL;
-    if (v->ended != NULL) {
-        split_warn_of_returned(current->json);
-    }
     return split_show(call, split_read(call, ""));
 }
 
@@ -289,8 +296,8 @@ static int split_undo(struct cli_call *call)
         (void)cli_error(
             "Warning: the latest change deleted the split, so -undo stores it again. That does not "
             "roll back a completed release.");
-        if (split.for_lookups && write.lookups == SPLIT_OPTION_ABSENT) {
-            write.lookups = SPLIT_OPTION_TRUE;
+        if (write.lookups == SPLIT_OPTION_ABSENT) {
+            write.lookups = split.for_lookups ? SPLIT_OPTION_TRUE : SPLIT_OPTION_FALSE;
         }
     }
     json_t *groups = cli_own(call, json_array());
@@ -431,14 +438,14 @@ const struct cli_command cli_routes_split = {
     .max_args = CLI_UNLIMITED,
     .synopsis = "Divide a service's requests among tags",
     .help =
-        "Sets the percentage of a service's requests that gateways send to the instances of each "
+        "Sets the percentage of a service's requests that go to the instances of each "
         "tag, for canary and blue-green releases. The percentages add up to 100, and hold however "
         "many instances each tag has. Instances without one of the tags receive no requests. "
         "Routes with subset= ignore the split.\n\n"
-        "With -lookups, the split also applies to DNS, to /v1/health/service with `?passing`, to "
-        "gRPC clients that use xDS and to the C library, and the service needs no route. Lookups "
-        "with a tag or a filter ignore it. -lookups without percentages changes only this "
-        "option.\n\n"
+        "The split applies to gateways, to DNS, to /v1/health/service with `?passing`, to gRPC "
+        "clients that use xDS and to the C library. Lookups with a tag or a filter ignore it. "
+        "-lookups=false limits it to gateways, and the command then names the direct callers that "
+        "ignore it. Without percentages, -lookups changes only this option.\n\n"
         "With only SERVICE, the command shows the requested and the effective shares. Without "
         "arguments, it shows all splits.\n\n"
         "-complete SERVICE TAG ends a canary or blue-green release. Stop the other instances "
@@ -448,8 +455,6 @@ const struct cli_command cli_routes_split = {
     .example =
         "rollcall routes split -force web stable=95 canary=5\n"
         "rollcall routes split web\n"
-        "# Apply the split also to DNS and health queries\n"
-        "rollcall routes split -lookups web\n"
         "# Roll back\n"
         "rollcall routes split -force -note='errors in the canary' web stable=100 canary=0\n"
         "rollcall routes split -history web\n"

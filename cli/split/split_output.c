@@ -38,8 +38,8 @@ void split_pretty(struct buf *out, const json_t *root)
         for (size_t k = first; k < json_array_size(rows); k++) {
             object_set_str(json_array_get(rows, k), "Service", object_str(split, "Service"));
         }
-        if (object_bool(split, "Lookups")) {
-            escape_line(&warnings, "The split of %s also applies to lookups.",
+        if (!object_bool(split, "Lookups") && json_array_size(rows) > first) {
+            escape_line(&warnings, "The split of %s applies only to gateways.",
                         object_str(split, "Service"));
         }
         for (size_t k = 0; k < json_array_size(notes); k++) {

@@ -134,7 +134,7 @@ void route_split_describe(struct buf *out, const struct route_split *split)
 void route_split_describe_stored(struct buf *out, const struct route_split *split)
 {
     route_split_describe(out, split);
-    buf_add_str(out, split->for_lookups ? " (lookups)" : "");
+    buf_add_str(out, split->for_lookups || split->n_groups == 0 ? "" : " (gateways only)");
 }
 
 bool route_split_is_same(const struct route_split *a, const struct route_split *b)

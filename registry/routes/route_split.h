@@ -48,7 +48,7 @@ enum split_option route_split_option(struct slice text);
 void route_split_encode(struct buf *out, const struct route_split *split);
 /* Appends the tags of @split as the command line accepts them: "stable=95 canary=5". */
 void route_split_describe(struct buf *out, const struct route_split *split);
-/* Like route_split_describe(), with the option, for history and reports: "v2=100 (lookups)". */
+/* Like route_split_describe(), with the scope, for history: "v2=100 (gateways only)". */
 void route_split_describe_stored(struct buf *out, const struct route_split *split);
 /* Returns true if @a and @b have the same stored form. */
 bool route_split_is_same(const struct route_split *a, const struct route_split *b);

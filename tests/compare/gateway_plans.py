@@ -90,7 +90,7 @@ def fill(node, rng):
         share = rng.choice((None, None, 0, 1, 25, 100))
         if share is not None:
             splits = [{"Tag": "v1", "Weight": 100 - share}, {"Tag": "v2", "Weight": share}]
-            node.put(f"/v1/routes/split/{name}?force", {"Splits": splits})
+            node.put(f"/v1/routes/split/{name}?force", {"Splits": splits, "Lookups": False})
     for n in range(rng.choice((5, 60))):  # the server rejects some combinations of options
         route = responses.random_route(rng, n) | rng.choice(({}, {"Plugins": rng.choice(PLUGINS)}))
         node.request("PUT", f"/v1/routes/service/{rng.choice(SERVICES)}/p{n}", route)

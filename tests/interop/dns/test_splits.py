@@ -34,7 +34,7 @@ TAG_OF = TAGS | dict.fromkeys(OUTSIDE_ADDRESSES, "v3")
 
 
 def split(node, service, *shares):
-    node.output("routes", "split", "-lookups", service, *shares)
+    node.output("routes", "split", service, *shares)
 
 
 @pytest.fixture(scope="module")

@@ -70,7 +70,7 @@ def test_all_callers_follow_a_canary_and_its_rollback(gateway, server, client_ag
     with contextlib.ExitStack() as stack:
         start_instances(stack, agent, service_port)
         until("the instances", lambda: len(node.get("/v1/health/service/web?passing")) == 3)
-        node.output("routes", "split", "-lookups", "web", "v2=95", "v3=5")
+        node.output("routes", "split", "web", "v2=95", "v3=5")
         gateway.ca_file = "/etc/ssl/certs/ca-certificates.crt"
         gateway.start(node, tmp_path / "gateway")
         program = [ROOT / "build/examples/gateway", "--port", program_port, "web"]

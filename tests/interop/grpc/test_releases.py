@@ -115,7 +115,7 @@ def test_canary_gets_its_share_until_the_rollback(registry, backends, caller):
     ports = backends("a", "b", "canary")
     register(node, "a", ports["a"], Tags=["v1"])
     register(node, "b", ports["b"], Tags=["v1"])
-    node.output("routes", "split", "-lookups", "orders", "v1=100", "v2=0")
+    node.output("routes", "split", "orders", "v1=100", "v2=0")
     register(node, "canary", ports["canary"], Tags=["v2"])
     calls = caller([agent])
     calls.wait_reaches({"canary"}, "xds:///v2.orders", calls=1)

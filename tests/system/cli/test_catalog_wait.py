@@ -82,7 +82,7 @@ def test_warns_about_instances_without_a_share(server):
     set_split(node, v2=0, v3=100)
     for command in ("wait", "instances"):
         output = node.output("catalog", command, SERVICE)
-        assert "split of orders (v2=0 v3=100) gives no gateway requests to 8001, 8002." in output
+        assert "split of orders (v2=0 v3=100) gives no requests or lookups to 8001, 8002" in output
         assert "routes split -delete orders" in output
         assert "split" not in node.output("catalog", command, "-tag=v3", SERVICE)
 
@@ -92,7 +92,7 @@ def test_only_a_watch_follows_a_split_for_lookups(server):
     register(node, 8001, "v2")
     register(node, 8002, "v2", Check={"TTL": "1h", "Status": "warning"})
     register(node, 9001, "v3")
-    node.output("routes", "split", "-lookups", SERVICE, "v2=100", "v3=0")
+    node.output("routes", "split", SERVICE, "v2=100", "v3=0")
 
     def ids(*command):
         entries = json.loads(node.cli(*command).stdout)

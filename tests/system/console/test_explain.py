@@ -178,7 +178,7 @@ def test_split_for_lookups(node, interface, sender):
     output = explain()
     assert "1 of 3 instances" in output and "no share: the split gives the tag v1 0%" in output
     assert "no share: the instance has no tag of the split v1=0 v2=90 v9=10" in output
-    assert f"with the option -lookups. {sender} sends 0% to v1, 100% to v2, 0% to v9." in output
+    assert f"v9=10. {sender} sends 0% to v1, 100% to v2, 0% to v9." in output
     assert "No instance passes in v9 (10%)" in output
     output = explain("-tag=v1")
     assert "does not apply to a lookup with a tag" in output and "no share" not in output

@@ -154,7 +154,6 @@ def test_split_for_lookups_needs_no_route_and_keeps_its_option(ui, browser):
     ui.click("Undo", ".notes")
     until("the undo", lambda: stored(ui.server))
     assert ui.server.get(PATH)["Lookups"]
-    ui.navigate("#/routes", "(also for lookups)")
     ui.navigate("#/explain/Shop?as=dns", "the split gives the tag canary 0%")
     ui.wait_text("and to DNS and health queries without a tag")
     ui.assert_no_errors()
@@ -180,6 +179,8 @@ def test_dialog_changes_the_option_only_on_request(ui, browser):
     ui.wait_notice("set to")
     ui.click("Undo", ".notes")
     until("the undo", lambda: ui.server.get(PATH)["Lookups"])
+    ui.server.put(PATH, {"Lookups": False})
+    ui.navigate("#/routes", "(gateways only)")
     ui.assert_no_errors()
 
 

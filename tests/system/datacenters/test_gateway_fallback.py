@@ -133,7 +133,7 @@ def test_only_the_leader_changes_a_fallback_key(server):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("option", [[], ["-lookups"]], ids=["gateways", "lookups"])
+@pytest.mark.parametrize("option", [["-lookups=false"], []], ids=["gateways", "lookups"])
 def test_a_tag_with_no_share_never_serves_in_either_datacenter(server, option):
     local = server(config=settings("dc1", **fallback_to("dc2")))
     second = server(config=settings("dc2", local))

@@ -47,6 +47,8 @@ def test_deletes_the_split_after_the_gateways_and_the_old_instances(server):
     report(node, 1)
     with completing(node) as command:
         read_until(command, "is v1=0 v2=100")
+        read_until(command, "All servers have applied it")
+        assert "Client agents do not confirm" in command.stderr.readline()
         report(node, node.get(SPLIT)["ModifyIndex"])
         assert "All gateways have applied it" in command.stderr.readline()
         assert "2 other instances: 8001, 8002." in command.stderr.readline()

@@ -36,7 +36,7 @@ def for_lookups(**percentages):
 def with_blue_and_green(node):
     add(node, "blue", 1)
     add(node, "green", 2)
-    assert "Warning" not in split(node, "-lookups", SERVICE, "blue=100", "green=0")
+    assert "Warning" not in split(node, SERVICE, "blue=100", "green=0")
     return node
 
 
@@ -53,7 +53,7 @@ def test_no_write_empties_the_lookups(server, tmp_path):
         response = node.request("PUT", path, body)
         assert response.status == 409 and "its lookups would be empty" in response.text
     output = node.output("snapshot", "restore", tmp_path / "backup")
-    assert output.count("keeps blue=0 green=100 (lookups) instead of blue=100 green=0 (") == 2
+    assert output.count("keeps blue=0 green=100 instead of blue=100 green=0") == 2
     assert stored(node) == ([0, 100], True)
 
 
@@ -61,7 +61,7 @@ def test_no_write_empties_the_lookups(server, tmp_path):
 def test_the_option_is_refused_for_a_forgotten_split(server, status):
     node = server()
     add(node, "green", 2, status)
-    assert "use -lookups" in split(node, "-force", SERVICE, "blue=100", "green=0")
+    split(node, "-lookups=false", "-force", SERVICE, "blue=100", "green=0")
     assert "lookups would be empty" in split(node, "-lookups", SERVICE, status=1)
     assert node.request("PUT", f"/v1/kv/{KEY}", for_lookups(blue=100, green=0)).status == 409
     assert EMPTY in split(node, "-lookups", "-force", SERVICE)
@@ -75,7 +75,7 @@ def test_no_write_drops_the_option_unnoticed(server):
     add(node, "blue", 1, Port=80)
     add(node, "green", 2, Port=80)
     rollback = document(blue=100, green=0)
-    node.put(SPLIT, rollback)
+    node.put(SPLIT, rollback | {"Lookups": False})
     split(node, "-lookups", SERVICE, "blue=95", "green=5")
 
     encoded = base64.b64encode(json.dumps(rollback).encode()).decode()
@@ -89,7 +89,7 @@ def test_no_write_drops_the_option_unnoticed(server):
     assert "does not apply to lookups" in node.output("kv", "undo", KEY, status=1)
     assert "(split_lookups)" in node.output("kv", "undo", "-skip-blocked", KEY)
     output = node.output("kv", "undo", "-force", KEY)
-    assert "from blue=95 green=5 (lookups) to blue=100 green=0\n" in output
+    assert "from blue=95 green=5 to blue=100 green=0 (gateways only)\n" in output
 
     split(node, "-lookups", SERVICE)
     assert node.put(f"/v1/kv/{KEY}", rollback | {"Lookups": False}) is True
@@ -99,11 +99,9 @@ def test_no_write_drops_the_option_unnoticed(server):
     for flags in (["-force", "-dry-run"], ["-force"]):
         assert RETURNED in node.output("kv", "undo", *flags, KEY)
     assert stored(node) == ([100, 0], False)
-    for flag in ("-lookups=false", "-delete"):
-        split(node, "-lookups", SERVICE)
-        assert "lookups now also return 1 passing instance" in split(node, flag, SERVICE)
+    split(node, "-delete", SERVICE)
 
-    split(node, "-lookups", SERVICE, "blue=100", "green=0")  # its undo deletes the key
+    split(node, SERVICE, "blue=100", "green=0")  # its undo deletes the key
     assert "does not apply to lookups" in node.output("kv", "undo", KEY, status=1)
     assert RETURNED in node.output("kv", "undo", "-force", KEY)
 
@@ -123,7 +121,7 @@ def test_run_warns_of_instances_that_lookups_omit(server, start):  # noqa: F811
     node = server()
     old = start(node, "-tag=v3", "-drain=0s")
     wait_listed(node)
-    split(node, "-lookups", "web", "v2=0", "v3=100")
+    split(node, "web", "v2=0", "v3=100")
     start(node, "-tag=v2").wait_logged("gives no requests or lookups to this instance")
     until("the new instance", lambda: node.get("/v1/health/service/web?passing&tag=v2"))
     old.signal()
@@ -135,7 +133,7 @@ def test_the_split_names_the_limits_of_dns(server):
     node = server(config={"dns_config": {"service_ttl": {"ord*": "30s", "*": "5s"}}})
     add(node, "blue", 1)
     add(node, "green", 1)
-    shown = split(node, "-lookups", SERVICE, "blue=95", "green=5")
+    shown = split(node, SERVICE, "blue=95", "green=5")
     assert "The address 127.0.1.1 belongs to both blue and green" in shown and "for 30 s" in shown
 
     add(node, "green", 2)

@@ -2,12 +2,14 @@
 
 import base64
 import json
+import re
 from concurrent.futures import ThreadPoolExecutor
 
+from tests.support.harness import until
 from tests.system.routes.split_weights import KEY, SERVICE, SPLIT, document, register
 from tests.system.routes.test_splits import split, with_canary
 
-APPLIES = "also applies to lookups"
+LIMITED = "applies only to gateways"
 
 
 def stored(node):
@@ -23,13 +25,39 @@ def writes(value):
     return [(f"{SPLIT}?force", value), (f"/v1/kv/{KEY}", value), ("/v1/txn", transaction)]
 
 
+def test_a_new_split_applies_to_lookups(server):
+    node = with_canary(server())
+    for write in (
+        lambda: split(node, SERVICE, "stable=100", "canary=0"),
+        lambda: node.put(SPLIT, document(stable=100, canary=0)),
+    ):
+        write()
+        passing = node.get(f"/v1/health/service/{SERVICE}?passing")
+        assert [each["Service"]["Tags"] for each in passing] == [["stable"]]
+        assert LIMITED not in split(node, SERVICE) and "ignore" not in split(node, SERVICE)
+        node.delete(SPLIT)
+
+
+def test_a_split_for_gateways_stays_one_and_names_the_direct_callers(server):
+    node = with_canary(server())
+    node.put(f"/v1/kv/{KEY}", document(stable=95, canary=5))  # as release 0.4.0 stores it
+    node.get("/v1/routes/render/envoy")
+    output = split(node, SERVICE, "stable=100", "canary=0")
+    assert LIMITED in output and "direct callers" not in output
+    assert len(node.get(f"/v1/health/service/{SERVICE}?passing")) > 1
+    until("the caller", lambda: re.search(r"the split: \S+ \(http\)\.", split(node, SERVICE)))
+    split(node, "-delete", SERVICE)
+    split(node, "-undo", SERVICE)
+    assert stored(node) == ([100, 0], False)
+
+
 def test_the_option_stays_until_it_is_turned_off(server):
     node = with_canary(server())
     assert "has no valid split" in split(node, "-lookups", SERVICE, status=1)
-    assert APPLIES not in split(node, SERVICE, "stable=100", "canary=0")
-    assert APPLIES in split(node, "-lookups", SERVICE, "stable=95", "canary=5")
+    assert LIMITED in split(node, "-lookups=false", SERVICE, "stable=100", "canary=0")
+    assert LIMITED not in split(node, "-lookups", SERVICE, "stable=95", "canary=5")
     split(node, "-undo", SERVICE)
-    assert stored(node) == ([100, 0], True) and APPLIES in split(node)
+    assert stored(node) == ([100, 0], True) and LIMITED not in split(node)
     split(node, SERVICE, "stable=50", "canary=50")
     assert node.put(SPLIT, node.get(SPLIT)) is True
     assert stored(node) == ([50, 50], True)
@@ -40,7 +68,7 @@ def test_the_option_stays_until_it_is_turned_off(server):
     assert "with -lookups=true" in split(node, "-undo", SERVICE, status=1)
     assert "has changed" in split(node, "-lookups", "-cas=1", SERVICE, status=1)
     split(node, "-lookups", SERVICE)
-    assert "stable=95 canary=5 (lookups)" in split(node, "-history", SERVICE)
+    assert "stable=50 canary=50 (gateways only)" in split(node, "-history", SERVICE)
 
     split(node, "-delete", SERVICE)
     split(node, "-undo", "-force", SERVICE)

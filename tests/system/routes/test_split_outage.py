@@ -27,6 +27,7 @@ from tests.system.status.problems import wait_healthy, wait_problem
 
 OUTAGE = "The split of orders (blue=100 green=0) leaves the service without a usable instance"
 REMEDY = "`rollcall routes split orders blue=0 green=100`"
+LOOKUPS = {"Lookups": True}
 FAILING = {"Check": {"TTL": "1h", "Status": "critical"}}
 
 
@@ -61,7 +62,7 @@ def test_restore_skips_a_split_that_stops_a_service(
     before = node.request("GET", SPLIT).text
 
     output = node.output("snapshot", "restore", *restore_flags, tmp_path / "backup")
-    assert "splits to skip" in output and "splits skipped" in output
+    assert "splits to keep" in output and "splits kept" in output
     assert output.count(f"orders: keeps {current} instead of blue=100 green=0") == 2
     assert node.request("GET", SPLIT).text == before
     assert weights(node) == {9001: 1}
@@ -72,10 +73,26 @@ def test_restore_skips_a_split_that_stops_a_service(
     assert "green=100" in node.output("routes", "split", "-history", SERVICE)
 
 
+@pytest.mark.parametrize(("save", "restore"), [("", ""), ("", "?kv-only"), ("?history", "")])
+def test_restore_does_not_resume_a_canary(server, save, restore):
+    node = server()
+    register(node, 8001, "blue")
+    register(node, 9001, "green")
+    archives = [node.request("GET", f"/v1/snapshot{save}").body]
+    set_split(node, blue=50, green=50)
+    archives.append(node.request("GET", f"/v1/snapshot{save}").body)
+    set_split(node, blue=100, green=0)
+    before = node.get(SPLIT)
+    for archive in archives:
+        node.put(f"/v1/snapshot{restore}", archive)
+        assert node.get(SPLIT) == before and weights(node) == {8001: 1}
+
+
 def test_restore_endpoint_skips_such_a_split_too(server):
     node = with_blue_and_green(server())
     archive = node.request("GET", "/v1/snapshot").body
     switch_to_green(node)
+    node.delete(SPLIT)
     response = node.request("PUT", "/v1/snapshot", archive)
     assert (response.status, response.text) == (200, "")
     assert weights(node) == {9001: 1}
@@ -92,7 +109,7 @@ def test_dry_run_shows_the_changes_through_a_client_agent(server, client_agent, 
     set_split(node, blue=0, green=100)
     token = node.create_token('acl = "read"')
     output = agent.output(*dry_run, token=node.token)
-    assert "orders: from blue=0 green=100 to blue=100 green=0" in output
+    assert "orders: keeps blue=0 green=100 instead of blue=100 green=0" in output
     assert "Tokens to remove (1)" in output and "nothing was restored" in output
     assert weights(node) == {9001: 1}
     assert node.request("GET", "/v1/acl/token/self", token=token).status == 200
@@ -127,7 +144,7 @@ def test_restore_lists_its_changes_of_previews(server, tmp_path):
 def test_restore_announces_splits_from_a_pipe(server, path):
     node = with_blue_and_green(server())
     archive = node.request("GET", "/v1/snapshot").body
-    set_split(node, blue=0, green=100)
+    node.delete(SPLIT)
     output = node.output("snapshot", "restore", path, stdin=archive)
     assert "splits to change" in output and "splits changed" in output
     assert weights(node) == {8001: 1}
@@ -153,7 +170,7 @@ def test_kv_writes_refuse_a_split_that_stops_a_service(server, tmp_path):
     switch_to_green(node)
     node.put("/v1/kv/routes/z", "changed")
 
-    value = json.dumps(document(blue=100, green=0))
+    value = json.dumps(document(blue=100, green=0) | LOOKUPS)
     operation = {"Verb": "set", "Key": KEY, "Value": base64.b64encode(value.encode()).decode()}
     for path, body in ((f"/v1/kv/{KEY}", value), ("/v1/txn", [{"KV": operation}])):
         response = node.request("PUT", path, body)
@@ -162,7 +179,7 @@ def test_kv_writes_refuse_a_split_that_stops_a_service(server, tmp_path):
     assert node.request("GET", "/v1/kv/routes/z?raw").text == "saved"
     assert weights(node) == {9001: 1}
 
-    assert node.put(f"/v1/kv/{KEY}", document(blue=90, green=10)) is True
+    assert node.put(f"/v1/kv/{KEY}", document(blue=90, green=10) | LOOKUPS) is True
     assert OUTAGE in node.output("routes", "split", "-force", SERVICE, "blue=100", "green=0")
     assert node.put(f"/v1/kv/{KEY}", value) is True
 
@@ -184,7 +201,7 @@ def test_transaction_registers_an_instance_and_switches_to_it(server):
     switch_to_green(node)
     node.put("/v1/catalog/register", {"Node": "other", "Address": "127.0.0.1"})
     instance = {"ID": "8002", "Service": SERVICE, "Port": 8002, "Tags": ["blue"]}
-    value = base64.b64encode(json.dumps(document(blue=100, green=0)).encode()).decode()
+    value = base64.b64encode(json.dumps(document(blue=100, green=0) | LOOKUPS).encode()).decode()
     operations = [
         {"KV": {"Verb": "set", "Key": KEY, "Value": value}},
         {"Service": {"Verb": "set", "Node": "other", "Service": instance}},
@@ -211,9 +228,9 @@ def test_run_warns_about_a_forgotten_split(server, client_agent, start):  # noqa
     wait_listed(node)
     node.output("routes", "split", "web", "v2=0", "v3=100")
     new = start(agent, "-tag=v2", "-route=/*", token=token)
-    new.wait_logged("split of web (v2=0 v3=100) gives no gateway requests to this instance")
+    new.wait_logged("split of web (v2=0 v3=100) gives no requests or lookups to this instance")
     assert "routes split -delete web" in new.log()
-    until("two instances", lambda: len(node.get("/v1/health/service/web?passing")) == 2)
+    until("the new instance", lambda: node.get("/v1/health/service/web?passing&tag=v2"))
     old.signal()
     old.wait()
     assert "`rollcall routes split web v2=100 v3=0`" in old.log()
@@ -273,7 +290,7 @@ def test_switch_to_few_passing_instances_warns(server):
     node = with_blue_and_green(server())
     for port in (9002, 9003):
         register(node, port, "green", **FAILING)
-    assert "Warning" not in node.output("routes", "split", SERVICE, "blue=90", "green=10")
+    assert "but only" not in node.output("routes", "split", SERVICE, "blue=90", "green=10")
     warning = "The tag green has 100%, but only 1 of its 3 instances passes"
     assert warning in node.output("routes", "split", SERVICE, "blue=0", "green=100")
     complete = ("routes", "split", "-complete", "-wait=1ms", SERVICE, "green")

@@ -68,9 +68,10 @@ def test_empty_groups(node):
     assert node.get("/v1/routes?passing") == []
 
 
-def test_subset_routes_and_lookups_ignore_the_split(node):
+def test_subset_routes_and_lookups_ignore_a_split_for_gateways(node):
     start_canary(node)
     set_split(node, stable=100, canary=0)
+    node.put(SPLIT, {"Lookups": False})
     node.put(f"/v1/routes/service/{SERVICE}/preview", "/preview/* subset=canary")
     assert [i["Port"] for i in node.get("/v1/routes/match?path=/preview/")["Instances"]] == [9000]
     assert render(node).text.count(":9000 ") == 1

@@ -145,7 +145,7 @@ def test_a_stream_is_a_consumer_and_follows_only_a_split_for_lookups(node, agent
     token = node.put("/v1/acl/token", identity)["SecretID"]
     register(node, "orders-1", Tags=["v1"])
     register(node, "orders-2", Tags=["v2"], Port=9002)
-    assert "xDS, use -lookups" in node.output("routes", "split", "orders", "v1=100", "v2=0")
+    node.output("routes", "split", "-lookups=false", "orders", "v1=100", "v2=0")
     with XdsConnection(agent) as connection:
         stream = connection.stream(token=token)
         stream.wait("orders", lambda assignment: assignment.ports == [9001, 9002])
@@ -153,5 +153,6 @@ def test_a_stream_is_a_consumer_and_follows_only_a_split_for_lookups(node, agent
         assert node.put("/v1/x/deregister?dry-run", {"Service": "orders"})["Readers"] == [
             "checkout"
         ]
+        assert "ignore the split: checkout (xds)." in node.output("routes", "split", "orders")
         node.output("routes", "split", "-lookups", "orders")
         stream.wait("orders", lambda assignment: assignment.ports == [9001])

@@ -36,7 +36,7 @@ class Split:
         return self
 
     def set(self, **shares):
-        arguments = ["-lookups"] * self.for_lookups + [self.service]
+        arguments = [f"-lookups={str(self.for_lookups).lower()}", self.service]
         arguments += [f"{tag}={share}" for tag, share in shares.items()]
         self._change({tag for tag, share in shares.items() if not share}, *arguments)
 
