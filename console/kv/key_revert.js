@@ -8,7 +8,12 @@ import { draw, html } from '../view.js';
 
 const LISTED_KEYS_MAX = 20;
 /** @type {Record<string, string>} */
-const SKIP_REASONS = { locked: 'locked by a session', purged: 'the earlier value was purged' };
+const SKIP_REASONS = {
+  locked: 'locked by a session',
+  purged: 'the earlier value was purged',
+  split_lookups: 'lookups would return instances with 0%; change the traffic split instead',
+  split_unmet: 'the earlier traffic split gives a share to a tag without a passing instance',
+};
 
 /** @param {any[]} keys @param {(entry: any) => string} remark */
 function keyList(keys, remark) {

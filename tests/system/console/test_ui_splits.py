@@ -184,13 +184,19 @@ def test_dialog_changes_the_option_only_on_request(ui, browser):
     ui.assert_no_errors()
 
 
-def test_revert_of_the_first_split_warns_of_the_deletion(ui):
-    add_shop(ui.server, stable=100, canary=0)
+@pytest.mark.parametrize(
+    ("lookups", "text"),
+    [(False, "This deletes a traffic split"), (True, "lookups would return instances with 0%")],
+    ids=["gateways", "lookups"],
+)
+def test_revert_of_the_first_split_warns_or_skips_it(ui, lookups, text):
+    add_shop(ui.server)
+    ui.server.put(PATH, {"Splits": [{"Tag": "stable", "Weight": 100}], "Lookups": lookups})
     ui.load(f"#/history?object=key&name={KEY}")
     if ui.refuses("Revert"):
         return
     ui.open_dialog("Revert", "main")
-    ui.wait_text("This deletes a traffic split", "dialog")
+    ui.wait_text(text, "dialog")
 
 
 def test_button_names_the_missing_permission(acl_ui):
