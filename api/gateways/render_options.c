@@ -8,10 +8,10 @@
 #include "base/duration.h"
 #include "registry/routes/route_check.h"
 
-static bool is_plain_text(struct slice text)
+static bool is_plain_text(struct slice text, const char *forbidden)
 {
     for (size_t i = 0; i < text.len; i++) {
-        if (text.p[i] < ' ' || text.p[i] > '~' || strchr("\"'\\#", text.p[i]) != NULL) {
+        if (text.p[i] < ' ' || text.p[i] > '~' || strchr(forbidden, text.p[i]) != NULL) {
             return false;
         }
     }
@@ -58,9 +58,11 @@ const char *render_options_parse(const struct api_req *r,
     if (!api_param(r, "listen", &out->listen) && format != NULL) {
         out->listen = slice_str(format->listen);
     }
-    if (!is_plain_text(out->listen) || !is_plain_text(out->auth_by)) {
+    const bool is_nginx = format != NULL && strcmp(format->name, "nginx") == 0;
+    const char *forbidden = is_nginx ? "\"'\\#;{}$" : "\"'\\#";
+    if (!is_plain_text(out->listen, forbidden) || !is_plain_text(out->auth_by, forbidden)) {
         return "Invalid value for ?listen or ?auth_by: quotes, '\\', '#' and line breaks are not "
-               "allowed";
+               "allowed, nor are ';', '{', '}' and '$' for nginx";
     }
     if (api_param(r, "trusted_proxies", &out->trusted_proxies) &&
         !route_proxies_valid(out->trusted_proxies)) {

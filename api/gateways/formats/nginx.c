@@ -1,7 +1,7 @@
-/* nginx: a file for the http block. A map finds the route, and the user's server block forwards
- * the request with these variables (docs/guides/gateways/nginx.md):
+/* nginx: a file for the http block. A map finds the route, and a server block forwards the request
+ * with these variables. nginx_server.c writes that block, unless the user maintains it.
  *
- *     $rollcall_route       "upstream/id/auth", or "" if no route matches
+ *     $rollcall_route       "service/id/auth", or "" if no route matches
  *     $rollcall_upstream    the upstream; $rollcall_scheme is http or https
  *     $rollcall_uri         the decoded path for the service, or "" if it is unchanged
  *     $rollcall_target      that path in the client's encoding, with the query; "" if it is
@@ -33,8 +33,13 @@
 #include <stdlib.h>
 
 #include "api/gateways/formats/common.h"
+#include "api/gateways/formats/nginx_server.h"
 #include "base/hash.h"
 #include "base/net/ip.h"
+
+/* Upstreams and zones share their namespaces with the user's, and an upstream also replaces a host
+ * name in proxy_pass. No host name has two dots in a row. */
+#define UPSTREAM_PREFIX "rollcall.."
 
 enum {
     SHARD_LINES = 64, /* the preferred size */
@@ -150,7 +155,7 @@ static void nginx_add_discovery(struct gateway_plan *plan,
                                 const struct planned_upstream *u,
                                 struct buf *out)
 {
-    buf_add_slice(out, SLICE_LIT("    zone "));
+    buf_add_slice(out, SLICE_LIT("    zone " UPSTREAM_PREFIX));
     nginx_add_upstream_name(out, u);
     buf_add_slice(out, SLICE_LIT(" 64k;\n    server "));
     format_add_domain(out, u);
@@ -165,7 +170,7 @@ static void nginx_add_upstreams(struct gateway_plan *plan, struct buf *out)
 {
     for (unsigned i = 0; i < plan->n_upstreams; i++) {
         const struct planned_upstream *u = plan->upstreams[i];
-        buf_add_slice(out, SLICE_LIT("upstream "));
+        buf_add_slice(out, SLICE_LIT("upstream " UPSTREAM_PREFIX));
         nginx_add_upstream_name(out, u);
         buf_add_slice(out, SLICE_LIT(" {\n"));
         if (!gateway_plan_lists(plan, u)) {
@@ -367,7 +372,6 @@ static void nginx_add_scopes(struct gateway_plan *plan, struct buf *out)
         if (reg_list_count(plan->routes[i].route->scopes) == 0) {
             continue;
         }
-        gateway_plan_report(plan, LOSSY_SCOPES); /* the user's server block has to check them */
         if (nginx_denies(plan, i)) {
             continue;
         }
@@ -433,7 +437,8 @@ static const char derived_maps[] =
     "}\n"
     "map $rollcall_route $rollcall_upstream {\n"
     "    default \"\";\n"
-    "    \"~^(?<rollcall_name>[^/]+)/\" $rollcall_name;\n"
+    "    \"~^(?<rollcall_name>[^/]+)/\" " UPSTREAM_PREFIX
+    "$rollcall_name;\n"
     "}\n"
     "map $rollcall_upstream $rollcall_scheme {\n"
     "    default http;\n"
@@ -502,9 +507,8 @@ void nginx_render(struct gateway_plan *plan, struct buf *out)
     nginx_add_user(plan, out);
     nginx_add_client(plan, out);
     for (unsigned i = 0; i < plan->n_routes; i++) {
-        /* The user's server block has to check $rollcall_auth. */
-        format_lossy_if(plan, plan->routes[i].route->auth != ROUTE_AUTH_NONE, LOSSY_AUTH);
         format_lossy_if(plan, plan->routes[i].route->timeout_ms != 0, LOSSY_TIMEOUT);
     }
     nginx_add_scopes(plan, out);
+    nginx_server_render(plan, out);
 }

@@ -1,4 +1,4 @@
-"""nginx, with the server of its page around the rendering."""
+"""nginx, with the generated server block or with the block of an earlier guide."""
 
 from __future__ import annotations
 
@@ -38,50 +38,51 @@ class Driver(Gateway):
             setup == "discovery" and self.version_is_before(1, 27, 3)
         )
 
-    def server_block(self) -> str:
-        text = snippet("nginx", "# /etc/nginx/conf.d")
-        if self.setup.auth_port:
-            service = snippet("nginx", "    auth_request")
-            service = with_places(service, {":9091": f":{self.setup.auth_port}"})
-            text = re.sub(r"(?m)^    auth_basic .*\n(.+\n)*", lambda _: service, text)
+    def http_settings(self) -> str:
+        """Return the operator's part of the http block."""
+        text = f"include {self.path('rollcall.conf')};\n"
         if self.setup.certificate:
-            certificate, key = self.setup.certificate
-            places = {"/etc/nginx/cert.pem": certificate, "/etc/nginx/key.pem": key}
-            tls = with_places(
-                snippet("nginx", "    listen 443"), {"443": "127.0.0.1:8000", **places}
-            )
-            text = with_places(text, {"    listen 127.0.0.1:8000;\n": tls})
+            files = ("/etc/nginx/cert.pem", "/etc/nginx/key.pem")
+            places = dict(zip(files, self.setup.certificate, strict=True))
+            text += with_places(snippet("nginx", "ssl_certificate "), places)
+        if not self.version_is_before(1, 25, 1):
+            text += "http2 on;\n"
         if self.setup.discovery:
-            text = f"resolver 127.0.0.1:{self.registry.dns_port};\n{text}"
-        places = {
-            "/etc/nginx/rollcall.conf": self.path("rollcall.conf"),
-            "/etc/ssl/certs/ca-certificates.crt": self.ca_file,
-            "127.0.0.1:8000": f"127.0.0.1:{self.port}",
-            "127.0.0.1:8001": f"127.0.0.1:{self.grpc_port}",
-        }
-        return with_places(text, places).replace("/etc/nginx/rollcall.users", self.path("users"))
+            text += f"resolver 127.0.0.1:{self.registry.dns_port};\n"
+        return text
+
+    def reload_script(self) -> str:
+        script = snippet(self.page or self.name, "# /etc/nginx/reload.sh")
+        return self.write("reload.sh", with_places(script, {"/run/nginx.pid": self.path("pid")}))
 
     def watch_command(self, nginx: list[str]) -> str:
+        tls = " ssl" if self.setup.certificate else ""
+        listen = f"127.0.0.1:{self.port}{tls},127.0.0.1:{self.grpc_port} http2"
+        if not self.version_is_before(1, 25, 1):  # the parameter http2 causes a warning
+            listen = listen.removesuffix(" http2")
+        auth_by = f"-auth-by={self.path('users')}"
+        if self.setup.auth_port:
+            service = snippet("nginx", "-auth-by").strip()
+            auth_by = with_places(service, {":9091": f":{self.setup.auth_port}"})
+        check = shlex.quote("-check=" + shlex.join([*nginx, "-t"]))
         places = {
-            "/etc/nginx/rollcall.conf": self.path("rollcall.conf"),
-            "=auto": shlex.quote("=" + shlex.join([*nginx, "-t"])) + self.setup_flags(),
+            "127.0.0.1:8000": shlex.quote(listen),
+            "-auth-by=/etc/nginx/rollcall.users": f"{auth_by} {check}{self.setup_flags()}",
+            "/etc/nginx/conf.d/rollcall-gateway.conf": self.path("rollcall.conf"),
+            "/etc/nginx/reload.sh": self.reload_script(),
         }
-        command = with_places(snippet("nginx", "rollcall routes render -watch"), places)
-        if "reload.sh" not in command:  # an earlier guide
-            return with_places(command, {"nginx -s reload": shlex.join([*nginx, "-s", "reload"])})
-        script = snippet("nginx", "# /etc/nginx/reload.sh")
-        script = with_places(script, {"/run/nginx.pid": self.path("pid")})
-        return with_places(command, {"/etc/nginx/reload.sh": self.write("reload.sh", script)})
+        return with_places(snippet("nginx", "rollcall routes render -watch"), places)
 
     def start(self, registry: Server, folder: str) -> None:
         self.prepare(registry, folder)
         self.grpc_port = free_ports(1)[0]
         self.write("users", "anna:{PLAIN}secret\n")
         self.credentials = {"Authorization": "Basic " + base64.b64encode(b"anna:secret").decode()}
-        self.write("nginx.conf", self.frame(self.server_block(), self.folder))
+        self.write("nginx.conf", self.frame(self.http_settings(), self.folder))
         nginx = [self.program, "-e", "stderr", "-c", self.path("nginx.conf")]
         watch = self.render(self.watch_command(nginx))
-        said = "" if self.setup.discovery else self.check(self.path("rollcall.conf"))
+        needs_settings = self.setup.discovery or self.setup.certificate
+        said = "" if needs_settings else self.check(self.path("rollcall.conf"))
         assert said == "", said
         self.spawn(nginx, "nginx.log")
         until("nginx starts", lambda: os.path.exists(self.path("pid")))
@@ -96,3 +97,33 @@ class Driver(Gateway):
             text=True,
         )
         return out.stderr or ("" if out.returncode == 0 else f"status {out.returncode}")
+
+
+class PastedBlockDriver(Driver):
+    """The operator has pasted the server block from self.page."""
+
+    def http_settings(self) -> str:
+        text = snippet(self.page, "# /etc/nginx/conf.d")
+        if self.setup.auth_port:
+            service = snippet(self.page, "    auth_request")
+            service = with_places(service, {":9091": f":{self.setup.auth_port}"})
+            text = re.sub(r"(?m)^    auth_basic .*\n(.+\n)*", lambda _: service, text)
+        places = {
+            "/etc/nginx/rollcall.conf": self.path("rollcall.conf"),
+            "/etc/ssl/certs/ca-certificates.crt": self.ca_file,
+            "127.0.0.1:8000": f"127.0.0.1:{self.port}",
+            "127.0.0.1:8001": f"127.0.0.1:{self.grpc_port}",
+        }
+        return with_places(text, places).replace("/etc/nginx/rollcall.users", self.path("users"))
+
+    def watch_command(self, nginx: list[str]) -> str:
+        command = snippet(self.page, "rollcall routes render -watch")
+        places = {
+            "/etc/nginx/rollcall.conf": self.path("rollcall.conf"),
+            "=auto": shlex.quote("=" + shlex.join([*nginx, "-t"])),
+        }
+        if "reload.sh" in command:
+            places["/etc/nginx/reload.sh"] = self.reload_script()
+        else:
+            places["nginx -s reload"] = shlex.join([*nginx, "-s", "reload"])
+        return with_places(command, places)

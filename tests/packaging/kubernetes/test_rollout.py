@@ -19,7 +19,6 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from tests.interop.gateways.gateway import snippet, with_places
 from tests.interop.gateways.nginx import Driver
 from tests.packaging.deploy.shipped import run
 from tests.packaging.kubernetes import example_cluster as example
@@ -117,11 +116,10 @@ class Pods:
 @contextlib.contextmanager
 def nginx(node, folder):
     """Run nginx and `routes render -watch` as in the guide for nginx."""
-    files = {"/etc/nginx/rollcall.conf": f"{folder}/routes.conf"}
-    server = with_places(snippet("nginx", "# /etc/nginx/conf.d"), files)
-    (folder / "nginx.conf").write_text(Driver.frame(None, server, folder))
+    (folder / "nginx.conf").write_text(Driver.frame(None, f"include {folder}/routes.conf;", folder))
     program = [require("nginx"), "-c", str(folder / "nginx.conf")]
-    render = ["routes", "render", f"-out={folder}/routes.conf"]
+    render = ["routes", "render", "-listen=127.0.0.1:8000", f"-out={folder}/routes.conf"]
+    render.append(f"-check={' '.join(program)} -t")
     run(node.binary, *render, "nginx", env=node.cli_env())
     with subprocess.Popen(program) as process:
         try:

@@ -71,8 +71,8 @@ def restart_target_s(kind):
 class Gateway(nginx.Driver):
     """nginx as in its guide. A header tells a failed instance from one that is not selected."""
 
-    def server_block(self):
-        return "add_header Upstream $upstream_addr always;\n" + super().server_block()
+    def http_settings(self):
+        return "add_header Upstream $upstream_addr always;\n" + super().http_settings()
 
 
 class Instance:

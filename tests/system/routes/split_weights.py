@@ -38,7 +38,7 @@ def find_all(value, name):
 
 
 def from_nginx(text):
-    upstream = re.search(rf"(?s)upstream {SERVICE}[.\w-]* {{.*?}}", text)[0]
+    upstream = re.search(rf"(?s)upstream rollcall\.\.{SERVICE}[.\w-]* {{.*?}}", text)[0]
     return {int(p): int(w) for p, w in re.findall(r":(\d+) weight=(\d+) max_fails=0;", upstream)}
 
 

@@ -58,7 +58,7 @@ def test_native_route_uses_all_instances(node):
 def test_upstream_keeps_its_name_while_it_has_all_instances_of_its_service(node):
     def upstreams():
         text = node.request("GET", "/v1/routes/render/nginx").text
-        found = re.findall(r"^upstream (\S+) \{(.*?)^\}", text, re.MULTILINE | re.DOTALL)
+        found = re.findall(r"(?ms)^upstream rollcall\.\.(\S+) \{(.*?)^\}", text)
         return {name: body.count("server 127.0.0.1:9") for name, body in found}
 
     register(node, "blue", 9, {}, ID="a", Tags=SHOP + service("shop"))

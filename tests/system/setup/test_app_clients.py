@@ -149,16 +149,15 @@ def test_nginx_gateway(deployment):
         pytest.skip("not installed: nginx")
     host = deployment.host
     deployment.install("gateway -name=edge-1")
-    config = page_block("docs/guides/gateways/nginx.md", "nginx")
-    host.output("cat >/etc/nginx/conf.d/gateway.conf", config)
-    render = "rollcall routes render -out=/etc/nginx/rollcall.conf"
-    assert deployment.as_client("edge-1", f"{render} nginx; systemctl start nginx").returncode == 0
-    watch = f"{render} -watch -gateway=edge-1 -check=auto nginx nginx -s reload"
+    host.output("systemctl start nginx")
+    file = "/etc/nginx/conf.d/rollcall-gateway.conf"
+    flags = f"-watch -gateway=edge-1 -listen=127.0.0.1:8000 -out={file}"
+    watch = f"rollcall routes render {flags} nginx nginx -s reload"
     host.output(f"systemd-run --unit=gateway -p EnvironmentFile={APPS}/edge-1.env {watch}")
     host.wait_for("curl -sf 127.0.0.1:8000/count | grep -x 42")
 
     deployment.stop("stock")
-    host.wait_for("! grep :9000 /etc/nginx/rollcall.conf")
+    host.wait_for(f"! grep :9000 {file}")
     deployment.serve("stock", 9000)
     host.wait_for("curl -sf 127.0.0.1:8000/count | grep -x 42")
     until("the report", lambda: "current" in deployment.operate("routes gateways").stdout)

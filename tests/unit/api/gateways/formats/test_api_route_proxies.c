@@ -78,6 +78,10 @@ static void what_wants_authentication_is_never_open(void **state)
     } rows[] = {
         {"haproxy", "use_backend rollcall-denied if { var(txn.rollcall_path) -m beg '/pay/'",
          "auth"},
+        {"nginx?listen=:80", "    listen *:80;\n    if ($rollcall_auth = required) { return 403; }",
+         "auth"},
+        {"nginx?listen=80,81&auth_by=/users", "listen 81;\n    auth_basic $rollcall_realm;", ""},
+        {"nginx?listen=80&auth_by=10.0.0.9:91", "proxy_pass \"http://10.0.0.9:91/\";", ""},
         {"haproxy?auth_by=staff", "backend rollcall:pay:x from staff\n", ""},
         {"haproxy?unprotected=serve", "use_backend rollcall:pay if", "auth"},
         {"caddy", "\"handle\":[{\"handler\":\"static_response\",\"status_code\":403}]", "auth"},
@@ -138,6 +142,8 @@ static void scopes_are_delivered_or_reported(void **state)
         const char *query, *text, *lossy;
     } rows[] = {
         {"nginx", "\"~^pay/x/[a-z]+$\" \"a.read b:write\";", "auth, scopes"},
+        {"nginx?listen=80&auth_by=/users", "($rollcall_scopes != \"\") { return 403; }", "scopes"},
+        {"nginx?listen=80&auth_by=10.0.0.9:91", "X-Rollcall-Scopes $rollcall_scopes;", ""},
         {"haproxy?auth_by=staff", "(txn.rollcall_scopes) 'str(\"a.read b:write\")'", "scopes"},
         {"haproxy?unprotected=serve", "use_backend rollcall:pay if", "auth, scopes"},
         {"haproxy", "use_backend rollcall-denied if", "auth"},
@@ -184,6 +190,8 @@ static void proxy_parameters_are_validated(void **state)
         {"trusted_proxies=10.0.0.0/08", 400},
         {"trusted_proxies=10.0.0.0/", 400},
         {"trusted_proxies=balancer.test", 400},
+        {"listen=80%3Breturn", 400},
+        {"auth_by=$host", 400},
         {"stream_close_delay=90m", 200},
         {"stream_close_delay=-1s", 400},
         {"stream_close_delay=auto", 400},
@@ -191,7 +199,8 @@ static void proxy_parameters_are_validated(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         char line[256];
-        (void)snprintf(line, sizeof line, "GET /v1/routes/render/caddy?%s", rows[i].query);
+        (void)snprintf(line, sizeof line, "GET /v1/routes/render/nginx?allow_empty&%s",
+                       rows[i].query);
         (void)test_client_ask(&T, &C, line);
         if (C.status != rows[i].status) {
             fail_msg("%s returned %d", rows[i].query, C.status);
