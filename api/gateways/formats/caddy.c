@@ -79,9 +79,7 @@ static void caddy_put_header_routes(const struct gateway_plan *plan, struct json
     for (const char *const *name = reserved_headers_to_remove(plan); *name != NULL; name++) {
         json_emit(j, "?", J(*name));
     }
-    if (plan->options.trusted_proxies.len > 0) {
-        json_emit(j, "'Forwarded','X-Real-Ip','X_Real_Ip','X-Real_Ip','X_Real-Ip'");
-    }
+    json_emit(j, "'Forwarded','X-Real-Ip','X_Real_Ip','X-Real_Ip','X_Real-Ip'");
     json_emit(j,
               "],replace:{Connection:[{search_regexp:'(?i)remote-user',replace:'x-removed'}]}}}]},"
               "{match:[{header_regexp:{Upgrade:{pattern:?}}}],"

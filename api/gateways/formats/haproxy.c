@@ -48,19 +48,14 @@ static void haproxy_add_forwarding_rules(const struct gateway_plan *plan, struct
 }
 
 /* Removes the headers that a client must not set. An upgrade to h2c would give it a tunnel to all
- * paths of the service. Without ?trusted_proxies=, the client's address and protocol stay
- * unchanged, because an unknown proxy in front may have set them. */
+ * paths of the service. */
 static void haproxy_add_header_rules(const struct gateway_plan *plan, struct buf *out)
 {
     buf_printf(out,
                "    http-request del-header '^(x[-_]rollcall[-_]scopes|%s)$' -m reg\n"
                "    http-request del-header upgrade if { req.hdr(upgrade) -i -m sub h2c }\n",
                plan->options.serves_unprotected ? "remote_user" : "remote[-_]user");
-    if (plan->options.trusted_proxies.len > 0) {
-        haproxy_add_forwarding_rules(plan, out);
-    } else {
-        buf_add_str(out, "    http-request del-header '^x[-_]forwarded[-_]host$' -m reg\n");
-    }
+    haproxy_add_forwarding_rules(plan, out);
 }
 
 static bool haproxy_has_own_backend(const struct gateway_plan *plan, unsigned i)
@@ -141,9 +136,21 @@ static void haproxy_add_weight(struct gateway_plan *plan,
     buf_add_u64(out, scaled);
 }
 
+/* HAProxy loads this file even if the backend has no servers. A missing file thus fails the check
+ * with the route, which the updater can withhold, and not with the first passing instance. */
+static void haproxy_add_trusted_cas(const struct gateway_plan *plan,
+                                    const struct planned_upstream *u,
+                                    struct buf *out)
+{
+    if (u->scheme == ROUTE_HTTPS && !u->verify_none) {
+        const struct slice file =
+            plan->options.ca_file.len > 0 ? plan->options.ca_file : SLICE_LIT("@system-ca");
+        buf_printf(out, "    default-server ca-file %.*s\n", SLICE_ARGS(file));
+    }
+}
+
 /* Ends the line of a server with its protocol. @name is the name in its certificate. */
-static void haproxy_add_protocol(struct gateway_plan *plan,
-                                 const struct planned_upstream *u,
+static void haproxy_add_protocol(const struct planned_upstream *u,
                                  struct slice name,
                                  struct buf *out)
 {
@@ -152,11 +159,7 @@ static void haproxy_add_protocol(struct gateway_plan *plan,
     } else if (u->scheme == ROUTE_HTTPS) {
         buf_add_str(out, " ssl sni 'str(");
         buf_add_slice(out, name);
-        buf_add_str(out, u->verify_none ? ")' verify none" : ")' verify required ca-file ");
-        if (!u->verify_none) {
-            buf_add_slice(out, plan->options.ca_file.len > 0 ? plan->options.ca_file
-                                                             : SLICE_LIT("@system-ca"));
-        }
+        buf_add_str(out, u->verify_none ? ")' verify none" : ")' verify required");
     }
     buf_add_char(out, '\n');
 }
@@ -194,6 +197,7 @@ static void haproxy_add_servers(struct gateway_plan *plan,
                                 struct buf *out)
 {
     haproxy_add_algorithm(u, out);
+    haproxy_add_trusted_cas(plan, u, out);
     buf_add_str(out, "    option redispatch 1\n"); /* retry at another server */
     if (!gateway_plan_lists(plan, u)) {
         buf_add_str(out, "    server-template i 32 ");
@@ -201,7 +205,7 @@ static void haproxy_add_servers(struct gateway_plan *plan,
         buf_add_char(out, '.');
         format_add_domain(out, u);
         buf_add_str(out, " resolvers rollcall init-addr none");
-        haproxy_add_protocol(plan, u, u->tls_name, out);
+        haproxy_add_protocol(u, u->tls_name, out);
         gateway_plan_report(plan, LOSSY_WEIGHT); /* HAProxy divides SRV weights by 256 */
         format_report_srv(plan, u);
     }
@@ -220,7 +224,7 @@ static void haproxy_add_servers(struct gateway_plan *plan,
         haproxy_add_weight(plan, route_backend_weight(backend), heaviest, out);
         buf_add_str(out, " init-addr last,libc,none"); /* an unknown name is not an error */
         haproxy_add_zone_role(u, i, out);
-        haproxy_add_protocol(plan, u, route_tls_name(u, backend), out);
+        haproxy_add_protocol(u, route_tls_name(u, backend), out);
     }
 }
 

@@ -12,7 +12,7 @@
 #define DENY_MIDDLEWARE "rollcall-denied"     /* returns 403 */
 #define RETRY_MIDDLEWARE "rollcall-retry"     /* tries another instance if a connection fails */
 #define HEADERS_MIDDLEWARE "rollcall-headers" /* removes the headers that a client must not set */
-#define EMPTY_SERVICE "rollcall-empty"        /* returns 503 */
+#define EMPTY_SERVICE "rollcall+empty"        /* returns 503; no service has this name */
 #define SHARED_TRANSPORT "rollcall+default"   /* of the services without a timeout or HTTPS */
 
 enum {
@@ -239,7 +239,11 @@ static void traefik_put_middlewares(const struct gateway_plan *plan, struct json
     for (const char *const *name = reserved_headers_to_remove(plan); *name != NULL; name++) {
         json_emit(j, "?:''", J(*name));
     }
-    json_emit(j, "}}}");
+    /* Traefik replaces the X-Forwarded headers and X-Real-Ip, but only in that spelling. */
+    json_emit(j,
+              "Forwarded:'',X_Forwarded_For:'',X-Forwarded_For:'',X_Forwarded-For:'',"
+              "X_Forwarded_Proto:'',X-Forwarded_Proto:'',X_Forwarded-Proto:'',"
+              "X_Real_Ip:'',X-Real_Ip:'',X_Real-Ip:''}}}");
     for (unsigned i = 0; i < plan->n_routes; i++) {
         if (reserved_headers_has_scopes(plan, i)) {
             json_emit(j, "?:{headers:{", J(traefik_scopes_name(plan, i)));

@@ -138,6 +138,10 @@ def assert_client(site, protocol):
 def client_address(site):
     """The service receives the client's address and protocol, whatever the client claims."""
     assert_client(site, "http")
+    if site.gateway.name in ("nginx", "haproxy", "caddy", "traefik"):
+        names = ("X-Forwarded-For", "X_Forwarded_For", "Forwarded", "X-Real-IP", "X_Real_IP")
+        headers = site.received("/echo/x", dict.fromkeys(names, REMOTE_CLIENT))
+        assert REMOTE_CLIENT not in str(headers), f"the service received {headers}"
 
 
 @scenario("https")
