@@ -32,18 +32,20 @@ static const struct flag render_flags[] = {
         STRING,
         endpoints,
         "{discovery|inline}",
-        "With discovery, the gateway looks up instances itself. With inline, the configuration "
-        "lists the healthy instances."),
+        "With inline (default), the configuration lists the healthy instances. With discovery, the "
+        "gateway looks up instances itself."),
     ROW("listen",
         STRING,
         listen,
         "address",
-        "Listen address of the gateway, for formats that contain one."),
+        "Listen address of the gateway, for formats that contain one. For nginx, this flag adds "
+        "the server block, and accepts several addresses separated by commas."),
     ROW("auth-by",
         STRING,
         auth_by,
         "name",
-        "Name of the authentication mechanism in the gateway's configuration."),
+        "Authentication mechanism for protected routes. The guide of each gateway describes the "
+        "value."),
     ROW("unprotected",
         STRING,
         unprotected,
@@ -56,15 +58,15 @@ static const struct flag render_flags[] = {
         trusted_proxies,
         "{none|addresses}",
         "Comma-separated IP addresses or CIDR ranges of the proxies whose X-Forwarded-For, "
-        "X-Forwarded-Proto and X-Forwarded-Host the gateway accepts. Without this flag, HAProxy "
-        "forwards the first two unchanged, and nginx, Caddy and Envoy trust no proxy. The other "
-        "formats ignore it."),
+        "X-Forwarded-Proto and X-Forwarded-Host the gateway accepts. The default is none. Only "
+        "nginx, HAProxy, Caddy and Envoy use this flag."),
     ROW("stream-close-delay",
         STRING,
         stream_close_delay,
         "{auto|duration}",
-        "For Caddy 2.7 or later: how long WebSockets stay open after a change. auto selects 1h if "
-        "the caddy program in PATH supports the setting. By default, a change closes them."),
+        "For Caddy 2.7 or later: how long WebSockets stay open after a change. auto (default) "
+        "selects 1h if the caddy program in PATH supports the setting. With 0s, a change closes "
+        "them."),
     ROW("upstream-ca-file",
         STRING,
         upstream_ca_file,
@@ -87,10 +89,11 @@ static const struct flag render_flags[] = {
     ROW("check",
         STRING,
         check,
-        "{auto|command}",
+        "{auto|none|command}",
         "Shell command that validates the new file. If it fails, the previous file is kept. {} "
         "expands to the path of the new file; without {}, the new file is put in place before the "
-        "command runs. auto selects a built-in check for caddy, envoy, haproxy, kong or nginx."),
+        "command runs. auto selects a built-in check for caddy, envoy, haproxy, kong or nginx, "
+        "and is their default if there is a COMMAND."),
     ROW("timeout",
         STRING,
         timeout,
@@ -121,7 +124,7 @@ static const struct flag render_flags[] = {
 static const char *resolve_stream_close_delay(const char *flag)
 {
     enum { TIMEOUT_S = 120 };
-    if (flag == NULL || strcmp(flag, "auto") != 0) {
+    if (flag != NULL && strcmp(flag, "auto") != 0) {
         return flag;
     }
     char probe[] =
@@ -136,7 +139,7 @@ static const char *resolve_stream_close_delay(const char *flag)
     struct errmsg e;
     const int rc = child_run(&c, TIMEOUT_S, &output, &e);
     buf_fini(&output);
-    if (rc != 0) {
+    if (rc != 0 && flag != NULL) { /* the limit websocket_reload describes the default */
         (void)cli_error(
             "Warning: -stream-close-delay=auto found no Caddy 2.7 or later in PATH, so "
             "every change closes all WebSockets.");
@@ -159,7 +162,9 @@ static struct cli_request *render_request(struct cli_call *call)
         cli_param(q, "ca_file", v->upstream_ca_file);
     }
     cli_param(q, "trusted_proxies", v->trusted_proxies);
-    cli_param(q, "stream_close_delay", resolve_stream_close_delay(v->stream_close_delay));
+    if (strcmp(call->args[0], "caddy") == 0) {
+        cli_param(q, "stream_close_delay", resolve_stream_close_delay(v->stream_close_delay));
+    }
     cli_param(q, "zone", v->zone);
     cli_param_if(q, strcmp(call->args[0], "nginx") == 0, "resolves_names");
     return q;
@@ -172,7 +177,9 @@ static bool render_parse_check(struct cli_call *call, struct gateway_file *f)
 {
     const struct render_values *v = call->values;
     const char *check = v->check;
-    if (check != NULL && strcmp(check, "auto") == 0) {
+    if (check == NULL && call->n_args > 1) {
+        check = gateway_check_of(call->args[0]);
+    } else if (check != NULL && strcmp(check, "auto") == 0) {
         check = gateway_check_of(call->args[0]);
         if (check == NULL) {
             (void)cli_error(
@@ -183,7 +190,7 @@ static bool render_parse_check(struct cli_call *call, struct gateway_file *f)
     }
     f->path = v->out;
     f->is_polled = slice_starts(slice_str(call->args[0]), SLICE_LIT("apisix"));
-    f->check = check != NULL && *check != '\0' ? check : NULL;
+    f->check = check != NULL && *check != '\0' && strcmp(check, "none") != 0 ? check : NULL;
     f->limit_s = gateway_flag_seconds("timeout", v->timeout, 120);
     return f->limit_s > 0;
 }
@@ -275,7 +282,7 @@ const struct cli_command cli_routes_render = {
         "-watch, the command also reports the gateway's status, which `routes gateways` shows. The "
         "gateway's known limits, and the route features that the configuration lacks, are printed "
         "to standard error. The limits are omitted if the configuration is printed to a terminal.",
-    .example = "rollcall routes render -out=routes.conf nginx",
+    .example = "rollcall routes render -listen=:80 -out=routes.conf nginx",
     .flags = render_flags,
     .values_size = sizeof(struct render_values),
     .api = CLI_QUERY_API,

@@ -25,18 +25,22 @@
 const char *gateway_check_of(const char *format)
 {
     /* Kong reads only files with a known extension. */
-    static const char kong[] = "ln -f {} {}.json && kong config parse {}.json; "
-                               "status=$?; rm -f {}.json; exit $status";
+    static const char kong[] =
+        "ln -f {} {}.json && kong config parse {}.json; "
+        "status=$?; rm -f {}.json; exit $status";
     /* The file has one server, and Caddy validates only a whole configuration. */
-    static const char caddy[] = "(echo '{\"apps\":{\"http\":{\"servers\":{\"rollcall\":'; cat {}; "
-                                "echo '}}}}') | caddy validate --config -";
+    static const char caddy[] =
+        "(echo '{\"apps\":{\"http\":{\"servers\":{\"rollcall\":'; cat {}; "
+        "echo '}}}}') | caddy validate --config -";
+    /* The main file is not in /etc/haproxy in a container, for example. */
+    static const char haproxy[] =
+        "main=$(dirname {})/haproxy.cfg; "
+        "[ -f \"$main\" ] || main=/etc/haproxy/haproxy.cfg; "
+        "haproxy -c -f \"$main\" -f {}";
     static const char *const checks[][2] = {
-        {"caddy", caddy},
-        {"envoy", "envoy --mode validate -l error -c {}"},
-        {"haproxy", "haproxy -c -f /etc/haproxy/haproxy.cfg -f {}"},
-        {"kong", kong},
-        {"kong-expressions", kong},
-        {"nginx", "nginx -t"},
+        {"caddy", caddy},           {"envoy", "envoy --mode validate -l error -c {}"},
+        {"haproxy", haproxy},       {"kong", kong},
+        {"kong-expressions", kong}, {"nginx", "nginx -t"},
     };
     for (size_t i = 0; i < sizeof checks / sizeof checks[0]; i++) {
         if (strcmp(format, checks[i][0]) == 0) {

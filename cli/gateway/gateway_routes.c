@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 
@@ -41,6 +42,9 @@ int gateway_routes_load(struct gateway_routes *r, const char *path, struct errms
         return routes_no_memory(e);
     }
     json_t *saved = json_load_file(r->path.p, 0, NULL); /* NULL at the first start */
+    if (saved == NULL && access(path, F_OK) != 0) {
+        saved = json_array(); /* a new gateway has no routes, so a rejected service gets none */
+    }
     routes_replace(&r->previous, json_is_array(saved) ? saved : NULL);
     json_decref(saved);
     r->file.path = r->path.p;

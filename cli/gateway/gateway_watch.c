@@ -62,6 +62,9 @@ static void watch_reject(struct gateway_watch *w, struct buf *text, const struct
     buf_reset(&w->rejection);
     buf_printf(&w->rejection, "%s%s", e->text, w->file.said.len > 0 ? "\n" : "");
     buf_add_slice(&w->rejection, buf_slice(&w->file.said));
+    if (strstr(e->text, "status 127") != NULL) { /* the shell has not found a program */
+        buf_add_str(&w->rejection, "Add the program to PATH, or set -check to a command or none.");
+    }
     if (watch_note_error(w, e)) {
         (void)cli_error("The new routes failed the check, so the previous routes stay active: %.*s",
                         SLICE_ARGS(w->rejection));

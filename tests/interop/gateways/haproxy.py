@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import os
 import shlex
 import subprocess
 from pathlib import Path
@@ -30,7 +31,6 @@ class Driver(Gateway):
             {
                 "/etc/haproxy/rollcall.cfg": self.path("rollcall.cfg"),
                 "127.0.0.1:8000": shlex.quote(self.bind_arguments()),
-                "=auto": shlex.quote(f"={self.program} -c -f {self.path('haproxy.cfg')} -f {{}}"),
                 " haproxy ": f"{self.setup_flags()} -auth-by=members haproxy ",
                 "systemctl reload haproxy": "RELOAD",
             },
@@ -43,6 +43,11 @@ class Driver(Gateway):
         until("HAProxy listens", lambda: listens(self.port))
         reload = with_places(snippet("haproxy", "sh -c"), {"/run/haproxy-": ""})
         self.spawn(watch[:-1] + shlex.split(reload), "watch.log")
+
+    def environment(self) -> dict[str, str]:
+        """`routes render` runs the haproxy in PATH, which must be the one under test."""
+        path = os.pathsep.join([os.path.dirname(self.program), os.environ["PATH"]])
+        return {**super().environment(), "PATH": path}
 
     def members(self) -> str:
         """Return the sections that authenticate."""

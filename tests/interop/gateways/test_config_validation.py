@@ -1,4 +1,4 @@
-"""`routes render -watch` keeps the last good file if nginx or HAProxy rejects a new one."""
+"""No service stops the updates of nginx or HAProxy, and a rejected file is not installed."""
 
 import os
 import shlex
@@ -6,6 +6,7 @@ import shutil
 
 import pytest
 
+from tests.system.routes.sample_services import register
 from tests.system.routes.watcher import publish, wait_state, watcher_factory
 
 pytestmark = pytest.mark.ci
@@ -26,7 +27,7 @@ def require(name):
     return path or pytest.skip(f"{name} is not installed")
 
 
-def test_nginx_rejects_a_conflict_with_the_users_configuration(node, watch, tmp_path):
+def test_service_does_not_clash_with_the_names_in_nginx(node, watch, tmp_path):
     config = tmp_path / "nginx.conf"
     config.write_text(
         f"pid {tmp_path}/pid; events {{}}\n"
@@ -36,15 +37,38 @@ def test_nginx_rejects_a_conflict_with_the_users_configuration(node, watch, tmp_
         "}\n"
     )
     check = f'-check={require("nginx")} -c {config} -g "error_log stderr;" -t'
-    publish(node, "/good")
-    watcher = watch("nginx", check, target="nginx", service=None)
-    watcher.wait_text("/good")
     publish(node, "/taken", "taken")
-    assert 'duplicate upstream "taken"' in wait_state(node, "nginx", "refused")["Refused"]["Error"]
-    assert "/taken" not in watcher.text()
-    node.put("/v1/agent/service/deregister/taken")
-    publish(node, "/better")
+    watcher = watch("nginx", check, target="nginx", service=None)
+    wait_state(node, "nginx", "current")
+    assert "/taken" in watcher.text()
+
+
+@pytest.mark.parametrize("is_first_start", [True, False])
+def test_rejected_service_does_not_stop_haproxy_updates(
+    node, watch, tmp_path, monkeypatch, is_first_start
+):
+    """The check is the default one. The service's instance passes only after the rejection."""
+    monkeypatch.setenv("PATH", f"{os.path.dirname(require('haproxy'))}:{os.environ['PATH']}")
+    name = f"haproxy-{is_first_start}"
+    (tmp_path / name).mkdir()
+    (tmp_path / name / "haproxy.cfg").write_text("defaults\n    mode http\n")
+
+    def start():
+        flag = f"-upstream-ca-file={tmp_path}/missing.pem"
+        return watch(name, flag, target="haproxy", service=None, command=("true",))
+
+    publish(node, "/good")
+    if not is_first_start:
+        watcher = start()
+        wait_state(node, name, "current")
+    register(node, "tls", 2, {"route-x": "/tls scheme=https"}, Check={"TTL": "10m"})
+    if is_first_start:
+        watcher = start()
+    assert "missing.pem" in wait_state(node, name, "refused")["Refused"]["Error"]
+    node.put("/v1/agent/check/pass/service:tls")
+    publish(node, "/better", port=7777)
     watcher.wait_text("/better")
+    assert ":7777" in watcher.text() and "/tls" not in watcher.text()
 
 
 def test_haproxy_rejects_an_invalid_listen_option(node, watch, tmp_path):

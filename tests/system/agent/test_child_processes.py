@@ -38,7 +38,7 @@ def run_script(server, tmp_path):
     }
     commands = {
         "watch command": ["watch", "-type=key", "-key=color"],
-        "routes render": ["routes", "render", "-watch", f"-out={tmp_path}/out", "caddy"],
+        "routes render": ["routes", "render", "-watch", f"-out={tmp_path}/out", "traefik"],
         "lock": ["lock", "job"],
     }
 

@@ -133,7 +133,7 @@ def test_dns(node):
 
 def test_gateway(node, tmp_path):
     out = tmp_path / "routes.conf"
-    command = ["routes", "render", "-watch", "-gateway=edge-1", f"-out={out}", "nginx", "true"]
+    command = ["routes", "render", "-watch", "-gateway=edge-1", f"-out={out}", "nginx"]
     env = node.cli_env(token_for(node, "gateway-edge-1.hcl"))
     with subprocess.Popen([node.binary, *command], env=env) as process:
         try:

@@ -74,3 +74,4 @@ def test_stream_close_delay_auto_asks_the_installed_caddy(node, watch, tmp_path,
     result = node.cli("routes", "render", "-stream-close-delay=auto", "caddy", env=path)
     assert ('"stream_close_delay":3600000000000' in result.stdout.decode()) == is_set
     assert ("found no Caddy 2.7" in result.stderr.decode()) != is_set
+    assert node.cli("routes", "render", "caddy", env=path).stdout == result.stdout

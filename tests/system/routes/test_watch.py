@@ -183,12 +183,14 @@ def test_automatic_check_gives_kong_a_json_file(node, tmp_path):
     kong = tmp_path / "kong"
     kong.write_text('#!/bin/sh\ncase $3 in *.json) grep -q good "$3";; *) exit 9;; esac\n')
     kong.chmod(0o755)
-    command = [node.binary, "routes", "render", "-check=auto", f"-out={tmp_path}/a b.json", "kong"]
+    command = [node.binary, "routes", "render", f"-out={tmp_path}/a b.json", "kong", "true"]
     env = node.cli_env() | {"PATH": f"{tmp_path}:/usr/bin:/bin"}
     for route, status in (("/good", 0), ("/bad", 1)):
         publish(node, route)
         assert subprocess.run(command, env=env, check=False).returncode == status
         assert sorted(path.name for path in tmp_path.iterdir()) == ["a b.json", "kong"]
+    command.insert(3, "-check=none")
+    assert subprocess.run(command, env=env, check=False).returncode == 0
 
 
 def test_automatic_check_keeps_caddy_updated_after_a_rejected_route(node, watch, tmp_path):
@@ -214,7 +216,8 @@ def test_subset_that_dns_cannot_select_is_reported(node, target):
 def test_kong_uses_dns_names_without_address_records(node):
     meta = {"route-a": "/a", "route-b": "/b subset=v1", "route-c": "/c subset=tcp"}
     register(node, "kept", 1, meta, Tags=["v1"])
-    hosts = {service["host"] for service in node.get("/v1/routes/render/kong")["services"]}
+    config = node.get("/v1/routes/render/kong?endpoints=discovery")
+    hosts = {service["host"] for service in config["services"]}
     names = {host for host in hosts if host.endswith(".consul")}
     assert (len(hosts), names) == (3, {"_kept._tcp.consul", "_kept._v1.consul"})
     for name in names:
@@ -225,7 +228,7 @@ def test_invalid_own_file_is_reported(node, watch, tmp_path):
     own = tmp_path / "own.json"
     own.write_text('{"routes": []}')
     publish(node, "/good")
-    watch("own", f"-merge={own}", "-endpoints=inline", target="apisix-json")
+    watch("own", f"-merge={own}", target="apisix-json")
     wait_state(node, "own", "current")
     own.write_text('{"routes": [')
     publish(node, "/good", port=2)

@@ -69,7 +69,8 @@ class Gateway:
     def __init__(self, watch, directory, *flags):
         self.record = directory / "reloads"
         script = f"(cat {directory}/edge/routes.conf; echo RELOADED) >>{self.record}"
-        watch("edge", *flags, target="nginx", service=None, command=("sh", "-c", script))
+        command = ("sh", "-c", script)
+        watch("edge", "-check=none", *flags, target="nginx", service=None, command=command)
         until("the first reload", self.reloads)
 
     def reloads(self):

@@ -123,6 +123,6 @@ def test_caddy_gets_its_routes_after_a_reload_and_a_restart(node, watch, tmp_pat
 
 
 def test_warning_if_caddy_cannot_be_observed(node, watch):
-    watcher = watch("edge", target="caddy", command=("true",))
+    watcher = watch("edge", "-check=none", target="caddy", command=("true",))
     wait_state(node, "edge", "current")
     assert "cannot read Caddy's configuration" in watcher.log()
