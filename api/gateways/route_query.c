@@ -8,6 +8,7 @@
 #include "api/gateways/route_json.h"
 #include "api/gateways/route_path.h"
 #include "api/gateways/split_state.h"
+#include "registry/history/history.h"
 #include "registry/snapshot/snapshot.h"
 
 enum {
@@ -193,5 +194,38 @@ bool route_resource_is_complete(struct api_req *r, struct api_resource *res)
     res->status = 503;
     res->bare = true;
     res->error = "The routes are being rebuilt after a snapshot restore. Retry in a few seconds.";
+    return false;
+}
+
+/* A removal leaves a tombstone. A restore and a conversion leave their index in the first one. */
+static bool cluster_has_had_routes(struct reg_reader *reader)
+{
+    struct reg_iter it;
+    struct reg_route route;
+    struct reg_route_gone removal;
+    const struct acl *caller = reg_read_as(reader, NULL);
+    reg_routes(reader, &it, none);
+    bool found = reg_routes_next(&it, &route);
+    reg_iter_end(&it);
+    reg_routes_gone(reader, &it);
+    while (!found && reg_routes_gone_next(&it, &removal)) {
+        found = removal.index > 0;
+    }
+    reg_iter_end(&it);
+    (void)reg_read_as(reader, caller);
+    return found;
+}
+
+bool route_resource_has_data(struct api_req *r, struct api_resource *res)
+{
+    if (api_flag(r, "allow_empty") || reg_read_is_historical(r->reader) ||
+        cluster_has_had_routes(r->reader)) {
+        return true;
+    }
+    res->status = 503;
+    res->bare = true;
+    res->error =
+        "The cluster has never had a route, so the gateway should keep its configuration. Publish "
+        "a route, restore a snapshot, or add ?allow_empty to get an empty configuration.";
     return false;
 }

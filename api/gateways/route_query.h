@@ -36,5 +36,8 @@ bool route_query_is_spent(const struct route_query *q);
 void route_resource(struct api_req *r, struct api_resource *res, bool health);
 /* Returns true if the routes are complete. Otherwise makes @res a 503. */
 bool route_resource_is_complete(struct api_req *r, struct api_resource *res);
+/* Returns true if the cluster has ever had a route, or if @r has ?allow_empty. Otherwise makes @res
+ * a 503, because the cluster may have replaced one whose routes the gateway still serves. */
+bool route_resource_has_data(struct api_req *r, struct api_resource *res);
 
 #endif

@@ -188,6 +188,7 @@ static void feed_report_progress(struct route_feed *feed, json_t *late)
 
 int route_feed_render(struct cli_request *q, const char *file, size_t *n_names, struct errmsg *e)
 {
+    cli_param_if(q, true, "allow_empty"); /* the inventory detects a replaced cluster */
     const int rc = cli_perform(q, e);
     if (rc != 0) {
         return rc;

@@ -13,22 +13,22 @@
 #include "registry/routes/route_admission.h"
 
 static const struct route_format formats[] = {
-    {"apisix-json", apisix_render_json, FORMAT_ADMIN_LAYOUT | FORMAT_DECODES_SLASH,
+    {"apisix-json", apisix_render_json, FORMAT_INLINE | FORMAT_ADMIN_LAYOUT | FORMAT_DECODES_SLASH,
      .refuses = route_doubt_refuses, .checks_scopes = apisix_checks_scopes,
      .policy_section = "APISIX"},
-    {"apisix-yaml", apisix_render_yaml, FORMAT_DECODES_SLASH, .refuses = route_doubt_refuses,
-     .checks_scopes = apisix_checks_scopes, .policy_section = "APISIX",
-     .content_type = "application/yaml"},
+    {"apisix-yaml", apisix_render_yaml, FORMAT_INLINE | FORMAT_DECODES_SLASH,
+     .refuses = route_doubt_refuses, .checks_scopes = apisix_checks_scopes,
+     .policy_section = "APISIX", .content_type = "application/yaml"},
     {"caddy", caddy_render, FORMAT_INLINE | FORMAT_DECODES_SLASH, .refuses = caddy_refuses,
      .listen = ":8080", .weight_limit = WEIGHTS_REPETITIONS},
     {"envoy", envoy_render, FORMAT_INLINE, .listen = ":10000"},
     {"haproxy", haproxy_render, FORMAT_INLINE | FORMAT_DECODES_SLASH,
      .refuses = route_doubt_refuses, .listen = ":8080", .content_type = "text/plain",
      .weight_limit = WEIGHTS_256_EACH},
-    {"kong", kong_render_traditional, FORMAT_ADMIN_LAYOUT, .refuses = kong_traditional_refuses,
-     .checks_scopes = format_checks_no_scopes, .policy_section = "Kong",
-     .weight_limit = WEIGHTS_FIXED_SUM},
-    {"kong-expressions", kong_render_expressions, FORMAT_ADMIN_LAYOUT,
+    {"kong", kong_render_traditional, FORMAT_INLINE | FORMAT_ADMIN_LAYOUT,
+     .refuses = kong_traditional_refuses, .checks_scopes = format_checks_no_scopes,
+     .policy_section = "Kong", .weight_limit = WEIGHTS_FIXED_SUM},
+    {"kong-expressions", kong_render_expressions, FORMAT_INLINE | FORMAT_ADMIN_LAYOUT,
      .refuses = kong_expressions_refuses, .checks_scopes = format_checks_no_scopes,
      .policy_section = "Kong", .weight_limit = WEIGHTS_FIXED_SUM},
     {"nginx", nginx_render, FORMAT_INLINE | FORMAT_USER_AUTH | FORMAT_DECODES_SLASH,
@@ -122,7 +122,9 @@ static void format_find_resource(struct api_req *r,
         /* X-Route-Lossy names "zone" only for zone-aware services. */
         handler_watch(res, REG_W_INSTANCES, slice_of(NULL, 0));
     }
-    if (!route_resource_is_complete(r, res)) {
+    const bool may_be_empty = route_format_has(format, FORMAT_NO_GATEWAY);
+    if (!route_resource_is_complete(r, res) ||
+        (!may_be_empty && !route_resource_has_data(r, res))) {
         return;
     }
     const struct route_table *table = route_table(r);

@@ -179,7 +179,8 @@ def test_traefik_catalog_provider_does_not_fall_back_to_a_broader_route(registry
 @versions_of(kong)
 def test_kong_keeps_the_port_of_a_service_that_recovers_in_dns(registry, gateway, tmp_path):
     node = registry()
-    config = gateway.write("kong.json", node.cli("routes", "render", "kong").stdout.decode())
+    rendered = node.cli("routes", "render", "-endpoints=discovery", "kong").stdout.decode()
+    config = gateway.write("kong.json", rendered)
     settings = {"database": "off", "declarative_config": config, "dns_not_found_ttl": 1}
     settings["dns_resolver"] = f"127.0.0.1:{node.dns_port}"
     gateway.node = kong.KongNode(gateway.program, tmp_path / "kong", settings)

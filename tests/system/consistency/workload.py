@@ -425,8 +425,8 @@ def rollcall_reads() -> list[str]:
         "/v1/routes/conflicts",
         "/v1/routes/errors",
         "/v1/routes/match?host=x&path=/web/v1",
-        "/v1/routes/render/nginx",
-        "/v1/routes/render/haproxy?endpoints=inline",
+        "/v1/routes/render/nginx?allow_empty",
+        "/v1/routes/render/haproxy?allow_empty",
         "/v1/routes/render/prometheus",
         "/v1/operator/usage",
     ]

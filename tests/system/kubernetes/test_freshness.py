@@ -72,7 +72,8 @@ def test_heartbeat_changes_nothing_and_wakes_nobody(server):
     paths = [
         *("catalog/nodes", "catalog/services", "catalog/service/web", "catalog/node/k8s-prod"),
         *("health/service/web", "health/node/k8s-prod", "health/state/any", "health/checks/web"),
-        *("kv/?recurse", f"kv/{sync.lock}", "session/list", "routes", "routes/render/nginx"),
+        *("kv/?recurse", f"kv/{sync.lock}", "session/list", "routes"),
+        "routes/render/nginx?allow_empty",
         *("x/events", "event/list", "x/list/instances?service=web"),
     ]
     paths = [f"/v1/{path}{'&' if '?' in path else '?'}" for path in paths]

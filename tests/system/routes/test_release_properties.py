@@ -25,7 +25,7 @@ from tests.system.routes.release_model import (
 )
 from tests.system.routes.split_weights import find_all
 
-RENDER = f"/v1/routes/render/envoy?auth_by={AUTH_BY}&endpoints=inline"
+RENDER = f"/v1/routes/render/envoy?auth_by={AUTH_BY}&allow_empty"
 PORTS = {tag: range(8010 + 10 * i, 8012 + 10 * i) for i, tag in enumerate(TAGS)}
 INSTANCE_EVENTS = ("start", "stop", "maintenance", "check")
 STEPS = 30

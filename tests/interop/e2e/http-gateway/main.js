@@ -167,13 +167,13 @@ if (hasEnvoy) {
 
 scenario.step('the registry has the same routes, ready for APISIX', async () => {
   const document = await server.json('/v1/routes/render/apisix-json?auth_by=jwt-auth');
-  const served = document.routes.filter((r) => r.upstream.service_name); // others close what has no plugin
+  const served = document.routes.filter((r) => r.upstream.scheme); // others close what has no plugin
   assert.equal(served.length, 3 + 30 * 2);
-  assert.deepEqual(served.filter((r) => r.upstream.service_name === 'auth_service')
-    .map((r) => [r.uri, r.methods.join(), 'jwt-auth' in r.plugins, r.upstream.discovery_type]).sort(), [
-    ['/api/v1/auth/api-keys', 'GET,POST', true, 'consul'],
-    ['/api/v1/auth/login', 'POST', false, 'consul'],
-    ['/api/v1/auth/refresh', 'POST', false, 'consul'],
+  assert.deepEqual(served.filter((r) => r.id.startsWith('auth_service.'))
+    .map((r) => [r.uri, r.methods.join(), 'jwt-auth' in r.plugins, r.upstream.nodes.length > 0]).sort(), [
+    ['/api/v1/auth/api-keys', 'GET,POST', true, true],
+    ['/api/v1/auth/login', 'POST', false, true],
+    ['/api/v1/auth/refresh', 'POST', false, true],
   ]);
   assert.deepEqual(await server.json('/v1/routes/errors'), []);
 });
