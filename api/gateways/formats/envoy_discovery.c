@@ -413,6 +413,10 @@ static void discovery_render(struct api_req *r, struct buf *out)
         return;
     }
     const uint64_t running = discovery_running_index(r);
+    if (running > 1 && !route_resource_has_data(r, &res)) { /* up to index 1, it has no routes */
+        discovery_fail(r, res.status, res.error, out);
+        return;
+    }
     struct route_access access =
         route_access_check(r, route_table(r), resource_type_has_instances(type));
     const bool is_partial =

@@ -118,3 +118,29 @@ def test_limited_token_follows_the_removal_of_all_routes(server, start):
     node.put("/v1/catalog/deregister", {"Node": "web"})
     until("the removal", lambda: not any(gateways.have(WEB)))
     assert "Error" not in gateways.watcher.log() + gateways.sync.copies[0].log()
+
+
+@pytest.mark.parametrize("ending", ["removal", "restore"])
+def test_new_cluster_gives_pollers_no_empty_configuration(server, ending):
+    def statuses(query=""):
+        names = ("apisix-json", "caddy", "envoy", "haproxy", "kong", "nginx", "traefik")
+        return {node.request("GET", f"/v1/routes/render/{name}{query}").status for name in names}
+
+    def envoy_statuses(version):
+        body = {"version_info": version, "node": {"id": "edge"}}
+        kinds = ("clusters", "endpoints", "routes")
+        return {node.request("POST", f"/v3/discovery:{kind}", body).status for kind in kinds}
+
+    node = server()
+    assert envoy_statuses("") == envoy_statuses("1-another") == {200}
+    node.put("/v1/agent/service/register", {"Name": "without-routes"})
+    node.put("/v1/routes/policy", {"Rules": []})
+    assert statuses() == envoy_statuses("7-another") == {503}
+    assert statuses("?allow_empty") == {200}
+    assert "map " in node.output("routes", "render", "nginx")
+    if ending == "restore":
+        node.request("PUT", "/v1/snapshot", node.request("GET", "/v1/snapshot").body)
+    else:
+        node.put("/v1/routes/service/web/a", {"Path": "/a"})
+        node.delete("/v1/routes/service/web/a")
+    assert statuses() == envoy_statuses("7-another") == {200}
