@@ -296,7 +296,7 @@ static const char *query_command(const struct explain *x)
     } else {
         buf_add_str(text, "/v1/routes/render/");
         http_escape_path(text, x->format);
-        buf_add_str(text, "?endpoints=inline&service=");
+        buf_add_str(text, "?service=");
         http_escape_query(text, x->service);
     }
     if (x->zone_aware) {

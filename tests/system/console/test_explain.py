@@ -495,7 +495,7 @@ def returned_ports(node, interface, tag):
         entries = node.get("/v1/health/service/web?passing" + (f"&tag={tag}" if tag else ""))
         return {entry["Service"]["Port"] for entry in entries}
     if interface == "gateway":
-        text = node.request("GET", "/v1/routes/render/nginx?endpoints=inline&service=web").text
+        text = node.request("GET", "/v1/routes/render/nginx?service=web").text
         return set(map(int, re.findall(r"(?m)^\s*server \S*:(\d+)\b(?! down|.* backup)", text)))
     answer = node.query(f"{tag}.web.service.consul".lstrip("."), "SRV", tcp=True).answer
     assert all(rrset.rdtype == dns.rdatatype.SRV for rrset in answer)
