@@ -102,7 +102,7 @@ static int register_one(struct cli_call *call, const json_t *definition)
         (void)cli_error("Warning: %s", q->response.warnings);
     }
     if (q->response.route_errors[0] != '\0') {
-        (void)cli_error("Warning: these routes are invalid: %s", q->response.route_errors);
+        (void)cli_error("Warning: these routes are not served: %s", q->response.route_errors);
     }
     if (!cli_format_is_json(v->format)) {
         return cli_println("Registered service: %s", name);

@@ -37,7 +37,7 @@ static void registration_log_accepted(const struct rollcall_registration *r, con
         loop_log(r->task.loop, "%s: %s", s->id, a->warnings);
     }
     if (a->route_errors[0] != '\0') {
-        loop_log(r->task.loop, "%s: these routes are invalid: %s", s->id, a->route_errors);
+        loop_log(r->task.loop, "%s: these routes are not served: %s", s->id, a->route_errors);
     }
 }
 

@@ -19,5 +19,5 @@ def test_command_line_warns_about_ignored_input(server):
     args = ["services", "register", "-name=web", "-port=1", "-route=id GET /z"]
     result = server().cli(*args, env={"CONSUL_HTTP_SSL": "junk"})
     assert result.returncode == 0
-    assert b'Warning: these routes are invalid: 1 (Routes: "id"' in result.stderr
+    assert b'Warning: these routes are not served: 1 (Routes: "id"' in result.stderr
     assert result.stderr.count(b"Warning: ignoring CONSUL_HTTP_SSL ") == 1

@@ -593,7 +593,7 @@ static void registration_warnings_are_logged(void **state)
     fake_stop(f);
     assert_non_null(strstr(log, "\"DELTE\" is read as an ID"));
     assert_non_null(strstr(log, ": odd port\n"));
-    assert_non_null(strstr(log, ": these routes are invalid: 1 (bad)\n"));
+    assert_non_null(strstr(log, ": these routes are not served: 1 (bad)\n"));
 }
 
 int main(void)
