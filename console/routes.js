@@ -86,9 +86,9 @@ function issues(all) {
   const conflicts = read('routes/conflicts').data;
   const errors = read('routes/errors').data;
   /** @param {any} c */
-  const conflict = (c) => html`${pattern(c.Serves)} is published by ${owner(c.Serves)} and by ${owner(c.Hidden[0])}. <b>${c.Serves.Service}</b> receives all requests because of its name. Set <code>prio</code> on one of the routes.`;
+  const conflict = (c) => html`${pattern(c.Serves)} is published by ${owner(c.Serves)} and by ${owner(c.Hidden[0])}. <b>${c.Serves.Service}</b> receives all requests because of its name. Remove one of the routes, or pin the other.`;
   const lines = [
-    ...(Array.isArray(conflicts) ? conflicts.filter((c) => c.Serves && c.Hidden?.length) : []).map(conflict),
+    ...(Array.isArray(conflicts) ? conflicts.filter((c) => c.Serves && !c.Reason && c.Hidden?.length) : []).map(conflict),
     ...(Array.isArray(errors) ? errors : []).map((e) => html`${e.Where || `${e.Service} ${e.ID || ''}`} cannot be used: ${e.Error}`),
     ...all.filter((g) => g.Error).map((g) => html`Gateway <b>${g.Name}</b> (configuration ${age(g.Synced)} old) ${g.Error}`),
   ];

@@ -46,6 +46,7 @@ enum reg_command_type {
     REG_CMD_SUPERSEDE = 28,  /* catalog/superseded.h */
     REG_CMD_SAVE_TTLS = 29,  /* catalog/continuity/saved_ttl.h */
     REG_CMD_PERIOD = 30,     /* catalog/period.h */
+    REG_CMD_UNCLAIM = 31,    /* routes/route_claim.h */
     REG_CMD_AUTOPILOT = 32,  /* operator/autopilot.h */
     REG_CMD_STATE_HASH = 33, /* core/statehash.h */
     REG_CMD_ACL = 34,        /* acl/acl_object.h */

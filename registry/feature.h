@@ -30,6 +30,7 @@ enum {
     FEATURE_URL_ADDRESSES = 16,   /* a URL in an address identifies its host in the catalog */
     FEATURE_OWNER_SILENCE = 16,   /* servers forward an owner's confirmation of a passing check */
     FEATURE_ROUTE_ADMISSION = 16, /* guards cover `strip` and fallbacks, and admit instances */
+    FEATURE_ROUTE_CLAIMS = 16,    /* routes have claims, which outlive their instances */
 
     FEATURE_VERSION = 16 /* of this program: the highest value above */
 };

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "api/gateways/claim_list.h"
 #include "api/gateways/reports/gateway_record.h"
 #include "api/gateways/split_state.h"
 #include "api/kubernetes/sync_report.h"
@@ -187,6 +188,29 @@ static void status_check_routes(struct reg_reader *reader, bool imports)
     reg_iter_end(&it);
 }
 
+/* Reports the first waiting route of each service. */
+static void status_check_claims(struct reg_reader *reader, bool imports)
+{
+    struct claim_list claims;
+    struct buf text = BUF_INIT;
+    struct slice service = {NULL, 0};
+    (void)claim_list_read(&claims, reader, imports); /* without memory, it is empty */
+    for (unsigned i = 0, reported = 0; i < claims.n && reported <= PROBLEMS_PER_CONDITION; i++) {
+        if (claims.verdicts[i].state == CLAIM_WAITING &&
+            !slice_eq(claims.routes[i].service, service)) {
+            service = claims.routes[i].service;
+            buf_reset(&text);
+            claim_list_describe(&text, &claims, i, NULL);
+            problem_report(FROM_STORE, CONDITION_ROUTE_WAITING, service,
+                           "A route of %.*s is not served: %.*s", SLICE_ARGS(service),
+                           SLICE_ARGS(buf_slice(&text)));
+            reported++;
+        }
+    }
+    buf_fini(&text);
+    claim_list_fini(&claims);
+}
+
 struct split_check {
     struct reg_reader *reader;
     bool imports;
@@ -318,6 +342,7 @@ void status_check_store(const struct status_options *options,
     status_check_agents(options->members, reader);
     status_check_gateways(reader, imports);
     status_check_routes(reader, imports);
+    status_check_claims(reader, imports);
     route_splits_each(reader, status_check_split, &(struct split_check){reader, imports});
     const struct sync_view syncs = sync_view_of_reader(reader, options->proposer);
     (void)sync_reports_each(&syncs, status_check_sync, NULL); /* nothing is hidden */

@@ -7,6 +7,7 @@
 #include "api/endpoints/authorize_catalog.h"
 #include "api/endpoints/client_address.h"
 #include "api/endpoints/ownership.h"
+#include "api/gateways/handlers.h"
 #include "base/net/host.h"
 
 /* ---- Registration ---- */
@@ -165,6 +166,9 @@ static void on_service_registered(struct api_req *r, int status, const struct re
     if (succeeded && !result->ok && ++registration->parts < REGISTRATION_PARTS_MAX) {
         handler_register(r, &registration->command, on_service_registered);
         return;
+    }
+    if (succeeded) {
+        routes_warn_waiting(r, registration->command.service.name, result->index);
     }
     if (succeeded && registration->replaced.len > 0) {
         identity_log_replacement(&registration->command.service, registration->replaced);

@@ -2,6 +2,7 @@
  * to requests, and adds the rules for transactions and for the agent's IDs. */
 #include "api/endpoints/authorize_catalog.h"
 
+#include "api/endpoints/route_keys.h"
 #include "api/endpoints/split_guard.h"
 #include "registry/acl/acl_alias.h"
 #include "registry/catalog/catalog_acl.h"
@@ -118,9 +119,12 @@ static const char *authorize_kv(struct api_req *r, struct reg_kv_op *op)
         case REG_KV_DELETE_CAS:
         case REG_KV_LOCK:
         case REG_KV_UNLOCK:
-            return api_denial(r, ACL_KEY, op->key, ACL_WRITE);
+            return acl_check(r->acl, ACL_KEY, op->key, ACL_WRITE)
+                       ? route_keys_denial(r, op)
+                       : api_denial(r, ACL_KEY, op->key, ACL_WRITE);
         case REG_KV_DELETE_TREE:
-            return acl_check_tree(r->acl, op->key) ? NULL : api_denial_tree(r, op->key, ACL_WRITE);
+            return acl_check_tree(r->acl, op->key) ? route_keys_denial(r, op)
+                                                   : api_denial_tree(r, op->key, ACL_WRITE);
         case REG_KV_CHECK_INDEX:
         case REG_KV_CHECK_SESSION:
         case REG_KV_CHECK_NOT_EXISTS:

@@ -3,6 +3,7 @@
 #include "api/endpoints/authorize_catalog.h"
 #include "api/endpoints/handlers.h"
 #include "api/endpoints/ownership.h"
+#include "api/gateways/handlers.h"
 #include "base/log/log.h"
 #include "registry/machine/write_scope.h"
 
@@ -82,6 +83,15 @@ static void go_to_host(struct api_req *r, struct reg_register *c)
     }
 }
 
+static void on_catalog_registered(struct api_req *r, int status, const struct reg_result *result)
+{
+    const struct slice *service = r->user;
+    if (status == 0 && result->status == 0 && service->len > 0) {
+        routes_warn_waiting(r, *service, result->index);
+    }
+    handler_on_true(r, status, result);
+}
+
 void catalog_register(struct api_req *r)
 {
     struct define_register *d = api_alloc(r, sizeof *d);
@@ -120,7 +130,9 @@ void catalog_register(struct api_req *r)
     if (authorize_change(r, authorize_register(r, &c)) &&
         authorize_change(r, authorize_ids(r, &c))) {
         handler_advise(r, &c);
-        handler_register(r, &c, handler_on_true);
+        r->user =
+            memcpy(api_alloc(r, sizeof c.service.name), &c.service.name, sizeof c.service.name);
+        handler_register(r, &c, on_catalog_registered);
     }
 }
 

@@ -8,6 +8,7 @@
 #include "api/endpoints/handlers.h"
 #include "api/endpoints/key_listing.h"
 #include "api/endpoints/ownership.h"
+#include "api/endpoints/route_keys.h"
 #include "api/endpoints/split_guard.h"
 #include "api/json/render.h"
 #include "base/encoding.h"
@@ -271,6 +272,16 @@ static bool no_key(struct api_req *r)
     return r->tail.len == 0;
 }
 
+/* Returns false after it has sent the denial. */
+static bool kv_may_write_routes(struct api_req *r, const struct reg_kv_op *op)
+{
+    const char *denial = route_keys_denial(r, op);
+    if (denial != NULL) {
+        api_reply_denied(r, denial);
+    }
+    return denial == NULL;
+}
+
 void kv_put(struct api_req *r)
 {
     static const char *const exclusive[] = {"cas", "acquire", "release"};
@@ -295,6 +306,9 @@ void kv_put(struct api_req *r)
         op.verb = REG_KV_UNLOCK;
     } else if (has_cas) {
         op.verb = REG_KV_CAS;
+    }
+    if (!kv_may_write_routes(r, &op)) {
+        return;
     }
     const char *refusal = split_guard_refusal(r, &op);
     if (refusal == NULL) {
@@ -326,5 +340,7 @@ void kv_delete(struct api_req *r)
     } else if (has_cas) {
         op.verb = REG_KV_DELETE_CAS;
     }
-    propose(r, &op);
+    if (kv_may_write_routes(r, &op)) {
+        propose(r, &op);
+    }
 }

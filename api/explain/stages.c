@@ -25,16 +25,43 @@ enum { ADDRESS_SHOWN_MAX = 128 };
 
 /* ---- evaluation ---- */
 
+/* Returns why the route of @entry waits, or else its previous objection. The routes come in the
+ * order of @claims, whose search continues at *@next. */
+static const char *explain_claim_objection(struct api_req *r,
+                                           const struct claim_list *claims,
+                                           unsigned *next,
+                                           const struct explain_route *entry)
+{
+    while (route_is_active(r, &entry->route) && *next < claims->n) {
+        const unsigned i = (*next)++;
+        if (!slice_eq(claims->routes[i].id, entry->route.id) ||
+            !slice_ieq(claims->routes[i].service, entry->route.service)) {
+            continue;
+        }
+        if (claims->verdicts[i].state != CLAIM_WAITING) {
+            break;
+        }
+        struct buf *text = api_buf(r);
+        claim_list_describe(text, claims, i, r->acl);
+        return handler_printf(r, "the route %.*s", SLICE_ARGS(buf_slice(text)));
+    }
+    return entry->objection;
+}
+
 void explain_load_gateways(struct explain *x)
 {
     struct buf *routes = api_buf(x->r);
     struct explain_route each = {.objection = NULL};
+    const struct route_table *table = route_table(x->r);
+    const struct claim_list *claims = table != NULL ? &table->claims : &(struct claim_list){.n = 0};
+    unsigned next = 0;
     struct reg_iter it;
     reg_routes(x->r->reader, &it, x->service);
     while (reg_routes_next(&it, &each.route)) {
         each.objection = route_is_active(x->r, &each.route)
                              ? route_decide(&each.route, format_find(x->format), &x->options).reason
                              : "the route is imported, and the setting route_imports is off";
+        each.objection = explain_claim_objection(x->r, claims, &next, &each);
         buf_add(routes, &each, sizeof each);
     }
     reg_iter_end(&it);

@@ -3,7 +3,7 @@
  * serves a request is no one's decision.
  *
  * Routes with equal paths are brought together by a hash; each conflict names all of a group, the
- * one that serves first. */
+ * one that serves first. Each route that waits for a claim (route_owner.h) is a conflict too. */
 #include <stdlib.h>
 
 #include "api/endpoints/common.h"
@@ -156,12 +156,39 @@ static void put_one(void *to, const struct route_table *t, const struct item *g,
     put_group(to, t, g, n);
 }
 
+/* Writes a conflict if the route @i waits. Serves is null if the caller cannot read its service. */
+static void conflict_put_waiting(struct api_req *r,
+                                 struct json *j,
+                                 const struct claim_list *claims,
+                                 unsigned i)
+{
+    const struct reg_route *rival = &claims->routes[claims->verdicts[i].rival];
+    if (claims->verdicts[i].state != CLAIM_WAITING ||
+        !acl_may(r->acl, ACL_SERVICE, claims->routes[i].service, ACL_READ)) {
+        return;
+    }
+    struct buf *reason = api_buf(r);
+    claim_list_describe(reason, claims, i, r->acl);
+    json_emit(j, "{Serves:");
+    if (acl_may(r->acl, ACL_SERVICE, rival->service, ACL_READ)) {
+        route_json(j, rival);
+    } else {
+        json_nil(j);
+    }
+    json_emit(j, "Hidden:[");
+    route_json(j, &claims->routes[i]);
+    json_emit(j, "],Reason:?}", J(reason));
+}
+
 void routes_conflicts_render(struct api_req *r, struct buf *out)
 {
     struct json j = json_to(out);
     const struct route_table *t = route_table(r);
     json_arr(&j);
     out->failed = out->failed || t == NULL || !each_group(t, r->acl, put_one, &j);
+    for (unsigned i = 0; t != NULL && i < t->claims.n; i++) {
+        conflict_put_waiting(r, &j, &t->claims, i);
+    }
     json_arr_end(&j);
 }
 

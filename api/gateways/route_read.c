@@ -13,6 +13,7 @@
 #include "api/gateways/split_state.h"
 #include "base/text/json_emit.h"
 #include "registry/catalog/service_names.h"
+#include "registry/core/history_read.h"
 #include "registry/query/visibility.h"
 #include "registry/routes/route_import.h"
 #include "registry/routes/route_message.h"
@@ -41,7 +42,7 @@ void routes_find(struct api_req *r, struct api_resource *res)
     } else if (route_query_parse(r, res, &q)) {
         route_resource(r, res, q.passing);
         handler_depend(r, res, REG_W_ROUTE_USE,
-                       none); /* it shows how many instances publish each */
+                       none);                     /* it shows how many instances publish each */
         (void)route_resource_is_complete(r, res); /* it sets the status */
     }
 }
@@ -71,6 +72,35 @@ static bool routes_have_delta(struct reg_reader *rd, uint64_t since)
     return since >= reg_routes_forgotten(rd) && since <= reg_read_index(rd);
 }
 
+struct earlier_claims {
+    struct api_req *r;
+    uint64_t hash;
+    bool is_known;
+};
+
+static void routes_read_earlier_claims(void *arg)
+{
+    struct earlier_claims *earlier = arg;
+    struct api_req *r = earlier->r;
+    struct claim_list claims = {.n = 0};
+    earlier->is_known = reg_read_is_historical(r->reader) &&
+                        claim_list_read(&claims, r->reader, r->server->settings.route_imports);
+    earlier->hash = claim_list_hash(&claims);
+    claim_list_fini(&claims);
+}
+
+/* Returns true if a claim may have changed a route of another service after @since. The index of
+ * that route does not show it. */
+static bool routes_changed_owner(struct api_req *r, const struct route_table *t, uint64_t since)
+{
+    struct earlier_claims earlier = {.r = r};
+    if (reg_index(r->reader, REG_W_ROUTES, none) <= since) {
+        return false;
+    }
+    reg_read_earlier(r->reader, since, routes_read_earlier_claims, &earlier);
+    return !earlier.is_known || earlier.hash != claim_list_hash(&t->claims);
+}
+
 void routes_render(struct api_req *r, struct buf *out)
 {
     struct route_query q;
@@ -79,11 +109,12 @@ void routes_render(struct api_req *r, struct buf *out)
     route_query_get(r, &q);
     const struct route_table *t = route_table(r);
     bool delta = route_since(r, &since);
-    bool full = delta && !routes_have_delta(r->reader, since);
     if (t == NULL) {
         out->failed = true;
         return;
     }
+    bool full =
+        delta && (!routes_have_delta(r->reader, since) || routes_changed_owner(r, t, since));
     if (delta) {
         json_emit(&j, "{Index:?,Full:?,Upserted:", J(reg_index(r->reader, REG_W_ROUTES, none)),
                   J_BOOL(full));
@@ -141,22 +172,21 @@ void routes_service_render(struct api_req *r, struct buf *out)
 {
     struct slice service;
     struct slice id;
-    struct reg_route route;
     struct json j = json_to(out);
-    if (split_tail(r, &service, &id)) {
-        if (reg_route_find(r->reader, service, id, &route)) {
-            route_json(&j, &route);
-        }
-        return;
-    }
+    const bool is_list = !split_tail(r, &service, &id);
     const struct route_table *t = route_table(r);
-    json_arr(&j);
+    if (is_list) {
+        json_arr(&j);
+    }
     for (unsigned i = 0; t != NULL && i < t->n; i++) {
-        if (slice_ieq(t->routes[t->listed[i]].service, service)) {
-            route_json(&j, &t->routes[t->listed[i]]);
+        const struct reg_route *route = &t->routes[t->listed[i]];
+        if (slice_ieq(route->service, service) && (is_list || slice_eq(route->id, id))) {
+            route_json(&j, route);
         }
     }
-    json_arr_end(&j);
+    if (is_list) {
+        json_arr_end(&j);
+    }
     out->failed = out->failed || t == NULL;
 }
 
@@ -407,6 +437,25 @@ static void put_findings(struct api_req *r, struct json *j)
     }
 }
 
+/* Reports the routes that wait for another service, or that have lost their priority. */
+static void routes_put_claims(struct api_req *r, struct json *j)
+{
+    const struct route_table *t = route_table(r);
+    for (unsigned i = 0; t != NULL && i < t->claims.n; i++) {
+        const struct reg_route *route = &t->claims.routes[i];
+        const unsigned state = t->claims.verdicts[i].state;
+        if ((state == CLAIM_WAITING || state == CLAIM_DEMOTED) &&
+            acl_may(r->acl, ACL_SERVICE, route->service, ACL_READ)) {
+            struct buf *text = api_buf(r);
+            claim_list_describe(text, &t->claims, i, r->acl);
+            json_emit(j, "{Service:?,Where:?,Error:?}", J(route->service),
+                      J(handler_printf(r, "%sroute %.*s", state == CLAIM_WAITING ? "waiting " : "",
+                                       SLICE_ARGS(route->id))),
+                      J(text));
+        }
+    }
+}
+
 void routes_put_stored_errors(struct api_req *r, struct json *j)
 {
     struct reg_iter it;
@@ -433,6 +482,7 @@ void routes_put_stored_errors(struct api_req *r, struct json *j)
     if (!r->server->settings.route_imports) {
         put_ignored_path_lists(r, j);
     }
+    routes_put_claims(r, j);
     put_findings(r, j);
 }
 

@@ -33,6 +33,7 @@ static void table_free(struct api_memo *memo)
 {
     struct cached_table *t = container_of(memo, struct cached_table, memo);
     route_index_fini(&t->pub.index);
+    claim_list_fini(&t->pub.claims);
     free(t->routes);
     buf_fini(&t->records);
     route_rules_fini(&t->rules);
@@ -111,20 +112,18 @@ bool route_is_active(const struct api_req *r, const struct reg_route *route)
     return !reg_route_is_import(route) || r->server->settings.route_imports;
 }
 
-static void copy_routes(struct api_req *r, struct route_copy *copy)
+/* Returns false if memory is exhausted. */
+static bool copy_routes(struct api_req *r, struct claim_list *claims, struct route_copy *copy)
 {
-    struct reg_iter it;
-    struct reg_route route;
-    const struct acl *caller = reg_read_as(r->reader, NULL); /* all callers share the table */
-    reg_routes(r->reader, &it, slice_of(NULL, 0));
-    while ((copy->swap == NULL || !copy->swap->replaces_all) && reg_routes_next(&it, &route)) {
-        if (!copy_swapped(copy, &route.service) && route_is_active(r, &route)) {
-            copy_route(copy, &route);
+    const bool ok = (copy->swap != NULL && copy->swap->replaces_all) ||
+                    claim_list_read(claims, r->reader, r->server->settings.route_imports);
+    for (unsigned i = 0; i < claims->n; i++) {
+        if (!copy_swapped(copy, &claims->routes[i].service)) {
+            copy_route(copy, &claims->routes[i]);
         }
     }
-    reg_iter_end(&it);
     (void)copy_swapped(copy, NULL);
-    (void)reg_read_as(r->reader, caller);
+    return ok;
 }
 
 /* ---- places ---- */
@@ -313,10 +312,9 @@ static struct cached_table *table_build(struct api_req *r, const struct route_sw
     t->memo.free = table_free;
     t->pub.memo = &t->memo;
     struct route_copy copy = {.swap = swap};
-    copy_routes(r, &copy);
-    const bool ok = !reg_read_cut(r->reader) && buf_ok(&copy.records) &&
-                    table_sort_routes(t, &copy) && table_name_routes(t) && table_list_services(t) &&
-                    table_link_peers(t) && table_derive_rules(t);
+    const bool ok = copy_routes(r, &t->pub.claims, &copy) && !reg_read_cut(r->reader) &&
+                    buf_ok(&copy.records) && table_sort_routes(t, &copy) && table_name_routes(t) &&
+                    table_list_services(t) && table_link_peers(t) && table_derive_rules(t);
     buf_fini(&copy.records);
     vector_fini(&copy.ends);
     if (!ok) {

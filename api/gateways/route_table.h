@@ -6,6 +6,7 @@
 #ifndef API_GATEWAYS_ROUTE_TABLE_H_
 #define API_GATEWAYS_ROUTE_TABLE_H_
 
+#include "api/gateways/claim_list.h"
 #include "api/gateways/route_match.h"
 #include "api/gateways/route_swap.h"
 
@@ -30,7 +31,8 @@ struct route_table {
     const uint64_t *place_variants; /* for each route, a hash of its pool and peers, or 0 */
     const struct slice *services;   /* each once, sorted by name */
     unsigned n_services;
-    struct api_memo *memo; /* private */
+    struct claim_list claims; /* the stored routes, before any swap */
+    struct api_memo *memo;    /* private */
 };
 
 /* Returns false if @route is an import and the setting `route_imports` is off. */

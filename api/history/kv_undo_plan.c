@@ -3,6 +3,7 @@
 
 #include <sys/param.h>
 
+#include "api/endpoints/route_keys.h"
 #include "api/gateways/split_state.h"
 #include "base/text/json_emit.h"
 #include "registry/catalog/service_names.h"
@@ -176,6 +177,18 @@ static void refuse_modified_key(struct kv_undo *undo, struct slice key)
                          key.p);
 }
 
+/* Requires the permissions that a route, a split or a preview needs besides that for its key. */
+static void undo_require_services(const struct comparison *c, const struct reg_kv_op *op)
+{
+    struct stepped_write *write = &c->undo->write;
+    struct buf service = BUF_INIT;
+    if (route_keys_find_denied(c->now, write->acl, c->undo->route_imports, op, &service)) {
+        stepped_write_require(write, ACL_SERVICE, buf_slice(&service));
+        stepped_write_refuse(write, 500, "Out of memory"); /* unless the service is the reason */
+    }
+    buf_fini(&service);
+}
+
 /* Plans one key. At least one of @target and @current is not NULL. */
 static void plan_key(const struct comparison *c,
                      const struct reg_kv *target,
@@ -217,6 +230,7 @@ static void plan_key(const struct comparison *c,
         op.kv.index = current->modify_index;
         undo->write.growth -= (int64_t)(key.len + current->value.len);
     }
+    undo_require_services(c, &op.kv);
     write_plan_add(&undo->write.plan, &op, 1, 1);
     json_emit(&undo->keys, "{Key:?,Act:?", J(key), J(verbs[action]));
     if (before.for_lookups || after.for_lookups) {

@@ -21,6 +21,7 @@ static const char *const features[] = {
     "Releases of held routes that no gateway's report can overwrite",
     "Addresses with a scheme or a port that are returned as registered",
     "Instances that stop passing after their process is killed",
+    "Routes that another service cannot take, and that outlive their last instance",
 };
 
 static void upgrade_put_features(struct json *j, bool is_pending)

@@ -126,6 +126,9 @@ const struct condition_row conditions[CONDITION_COUNT] = {
         "Correct the route. If the cause names another version of the service, give both versions "
         "the same protection, or roll back the release. Completing the release removes protection "
         "that the new version lacks. GET /v1/routes/errors lists all errors."),
+    ROW(ROUTE_WAITING, "route_waiting", WARNING, ALL_SERVICES, 0, 30,
+        "Change or remove the waiting route, or run the command in the cause. `rollcall routes "
+        "conflicts` lists all waiting routes."),
     ROW(SPLIT_OUTAGE, "split_outage", CRITICAL, INSTANCES, 0, 0,
         "Start or repair the instances that have a share, or change or delete the split with "
         "`rollcall routes split`."),

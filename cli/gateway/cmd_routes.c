@@ -175,10 +175,14 @@ static void pretty_conflicts(struct buf *out, const json_t *root)
     buf_add_str(out, json_array_size(root) == 0 ? "No conflicts.\n" : "");
     for (size_t i = 0; i < json_array_size(root); i++) {
         const json_t *conflict = json_array_get(root, i);
-        json_t *routes = json_pack("[O?]", json_object_get(conflict, "Serves"));
+        json_t *serves = json_object_get(conflict, "Serves");
+        json_t *routes = json_is_object(serves) ? json_pack("[O]", serves) : json_array();
         (void)json_array_extend(routes, json_object_get(conflict, "Hidden")); /* it may be absent */
         buf_add_str(out, i > 0 ? "\n" : "");
         columns_print(out, COLUMNS(route_columns), routes);
+        if (*object_str(conflict, "Reason") != '\0') {
+            escape_line(out, "%s.", object_str(conflict, "Reason"));
+        }
         json_decref(routes);
     }
 }
@@ -281,7 +285,8 @@ const struct cli_command cli_routes_conflicts = {
     .synopsis = "List conflicting routes",
     .help =
         "Lists groups of routes that match the same requests. The first route in each group serves "
-        "the requests, and the others are never used.",
+        "the requests, and the others are never used. That includes the routes that wait for the "
+        "claim of another service.",
     .example = "rollcall routes conflicts",
     .flags = conflicts_flags,
     .values_size = sizeof(struct routes_values),

@@ -103,6 +103,7 @@
     X(cli_routes_split)                  \
     X(cli_routes_sync_apisix)            \
     X(cli_routes_sync_kong)              \
+    X(cli_routes_unclaim)                \
     X(cli_rtt)                           \
     X(cli_run_program)                   \
     X(cli_services_deregister)           \

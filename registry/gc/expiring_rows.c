@@ -38,21 +38,30 @@ static struct slice expiring_queue_key(struct key *key,
     return key_slice(key);
 }
 
-/* Counts one row more or less, and returns the previous count. */
-static struct expiring_count expiring_recount(struct tx *tx,
-                                              const struct expiring_set *set,
-                                              bool added)
+/* Returns the count of @set, and writes the key of its row to @key. */
+static struct expiring_count expiring_read_count(struct tx *tx,
+                                                 const struct expiring_set *set,
+                                                 char key[KEY_SIZE])
 {
-    char key[KEY_SIZE];
     struct slice stored;
     struct expiring_count count = {0};
-    (void)snprintf(key, sizeof key, "%s-count", set->name); /* the name is short */
+    (void)snprintf(key, KEY_SIZE, "%s-count", set->name); /* the name is short */
     if (tx_get(tx, T_META, slice_str(key), &stored)) {
         struct rd in = rd_of(stored);
         count.next_sequence = rd_u64(&in);
         count.rows = rd_u64(&in);
         stored_must(rd_done(&in) ? 0 : E_CORRUPT, "count of expiring rows");
     }
+    return count;
+}
+
+/* Counts one row more or less, and returns the previous count. */
+static struct expiring_count expiring_recount(struct tx *tx,
+                                              const struct expiring_set *set,
+                                              bool added)
+{
+    char key[KEY_SIZE];
+    const struct expiring_count count = expiring_read_count(tx, set, key);
     const uint64_t value[] = {htole64(count.next_sequence + added),
                               htole64(added ? count.rows + 1 : count.rows - 1)};
     tx_put(tx, T_META, slice_str(key), slice_of((const char *)value, sizeof value));
@@ -132,6 +141,22 @@ void expiring_put(struct reg *r,
     tx_put(r->tx, T_META, key, buf_slice(&row));
     tx_put(r->tx, T_META, expiring_queue_key(&other, set, count.next_sequence), key);
     buf_fini(&row);
+}
+
+bool expiring_next_due(struct reg *r,
+                       const struct expiring_set *set,
+                       uint64_t rows_kept,
+                       struct key *key,
+                       struct slice *value)
+{
+    char count_key[KEY_SIZE];
+    struct expiring_row oldest;
+    if (!expiring_oldest(r->tx, set, key, &oldest)) {
+        return false;
+    }
+    *value = oldest.value;
+    return !clock_is_before(r, oldest.expires_ns, set->retention_ns) ||
+           expiring_read_count(r->tx, set, count_key).rows > rows_kept;
 }
 
 void expiring_collect(struct reg *r, const struct expiring_set *set, unsigned max)

@@ -36,6 +36,13 @@ void expiring_put(struct reg *r,
                   struct slice value);
 /* Deletes the row if it exists. */
 void expiring_delete(struct reg *r, const struct expiring_set *set, struct slice key);
+/* Returns true if the oldest row has expired, or if the set has more than @rows_kept rows. It then
+ * sets the @key and the @value of that row, which is valid until the next write. */
+bool expiring_next_due(struct reg *r,
+                       const struct expiring_set *set,
+                       uint64_t rows_kept,
+                       struct key *key,
+                       struct slice *value);
 /* Deletes up to @max expired rows. */
 void expiring_collect(struct reg *r, const struct expiring_set *set, unsigned max);
 

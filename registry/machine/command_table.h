@@ -18,6 +18,7 @@
 #include "registry/operator/autopilot.h"
 #include "registry/operator/migration.h"
 #include "registry/prepared_record.h"
+#include "registry/routes/route_claim.h"
 
 #define CATALOG_RESOURCES (1U << ACL_NODE | 1U << ACL_SERVICE)
 
@@ -64,6 +65,7 @@
         .is_leader_only = true) \
     ROW(REG_CMD_SAVE_TTLS, ttls, struct reg_save_ttls, reg_save_ttls_decode, apply_save_ttls, ) \
     ROW(REG_CMD_PERIOD, period, struct reg_period, reg_period_decode, apply_period, ) \
+    ROW(REG_CMD_UNCLAIM, unclaim, struct reg_unclaim, reg_unclaim_decode, apply_unclaim, ) \
     ROW(REG_CMD_AUTOPILOT, autopilot, struct reg_autopilot_op, reg_autopilot_op_decode, \
         apply_autopilot, ) \
     ROW(REG_CMD_STATE_HASH, claim, struct state_claim, state_claim_decode, apply_state_hash, \

@@ -6,6 +6,7 @@
 #include "registry/gc/budget.h"
 #include "registry/gc/live.h"
 #include "registry/query/rows.h"
+#include "registry/routes/route_claim.h"
 #include "registry/routes/route_fallback.h"
 #include "registry/routes/route_merge.h"
 #include "registry/routes/route_preview.h"
@@ -209,6 +210,7 @@ static unsigned settle(struct reg *r)
 
 void routes_settle(struct reg *r)
 {
+    route_claims_expire(r);
     (void)settle(r); /* whatever it took */
     if (r->routes->routes_buried &&
         tx_count(r->tx, T_ROUTES) + tx_count(r->tx, T_ROUTE_ERRORS) > 0) {

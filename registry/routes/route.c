@@ -28,6 +28,8 @@ const char *const route_source_names[ROUTE_SOURCES] = {"fabio", "traefik", "tag"
 enum { SOURCE_SHIFT = 3, SOURCE_MASK = 3 };
 /* With HAS_POOL, the fields of the pool follow the flags. */
 enum { CLOSURE_SHIFT = 5, CLOSURE_MASK = 3, HAS_POOL = 1 << 7 };
+/* With this bit in the byte of the scheme, the claim follows that byte. */
+enum { HAS_CLAIM = 1 << 7 };
 
 /* ---- records ---- */
 
@@ -95,6 +97,32 @@ static void route_flags_unpack(struct rd *in, struct reg_route *r)
     in->failed = in->failed || r->closure > ROUTE_CLOSES_OWN || (has_pool && r->pool.len == 0);
 }
 
+static void route_scheme_pack(struct buf *b, const struct reg_route *r)
+{
+    bool has_claim = r->claim.is_retained;
+    for (unsigned i = 0; i < CLAIM_PARTS; i++) {
+        has_claim = has_claim || r->claim.since[i] != 0;
+    }
+    buf_put_u8(b, (uint8_t)(r->scheme | (has_claim ? HAS_CLAIM : 0)));
+    for (unsigned i = 0; has_claim && i < CLAIM_PARTS; i++) {
+        buf_put_u64(b, r->claim.since[i]);
+    }
+    if (has_claim) {
+        buf_put_u8(b, r->claim.is_retained);
+    }
+}
+
+static void route_scheme_unpack(struct rd *in, struct reg_route *r)
+{
+    const uint8_t stored = rd_u8(in);
+    const bool has_claim = (stored & HAS_CLAIM) != 0;
+    r->scheme = (uint8_t)(stored & ~HAS_CLAIM);
+    for (unsigned i = 0; i < CLAIM_PARTS; i++) {
+        r->claim.since[i] = has_claim ? rd_u64(in) : 0;
+    }
+    r->claim.is_retained = has_claim && rd_u8(in) != 0;
+}
+
 static void route_source_pack(struct buf *b, const uint8_t *source)
 {
     buf_put_u8(b, *source > ROUTE_KV ? (uint8_t)ROUTE_FABIO : *source);
@@ -116,7 +144,7 @@ CODEC(reg_route,
       U16(methods),
       U8(match),
       U8(auth),
-      U8(scheme),
+      PART(route_scheme),
       PART(route_flags),
       I32(priority),
       U32(timeout_ms),
@@ -226,6 +254,9 @@ static bool route_is_left(struct tx *tx, const struct reg_route *r)
     }
     if (r->source == ROUTE_KV && route_is_preview(r)) {
         return true; /* the other routes of its preview stay until the next merge too */
+    }
+    if (r->source != ROUTE_KV && feature_version_stored(tx) >= FEATURE_ROUTE_CLAIMS) {
+        return true; /* it outlives its last instance */
     }
     if (r->source != ROUTE_KV) {
         key_reset(&k);

@@ -5,8 +5,8 @@
  * its texts hold no blank, quote, backslash (but in a regular expression), control character or
  * anything beyond ASCII.
  *
- * Of two routes that both match a request the first by reg_route_rank() serves it; among equals,
- * the one whose service's name (lower case), then id, comes first. */
+ * Of two routes that both match a request the first by reg_route_rank() serves it, unless the
+ * claim of another service prevents that (api/gateways/route_owner.h). */
 #ifndef REGISTRY_ROUTE_H_
 #define REGISTRY_ROUTE_H_
 
@@ -57,6 +57,14 @@ enum route_source {
 /* The prefix of the keys with the reports of gateways (api/gateways/reports/gateway_record.h). */
 #define GATEWAY_PREFIX "rollcall/gateways/"
 
+/* The parts of a route that have an age of their own (route_claim.h). */
+enum claim_part { CLAIM_REQUESTS, CLAIM_PROTECTION, CLAIM_PRIORITY, CLAIM_PARTS };
+
+struct route_claim {
+    uint64_t since[CLAIM_PARTS]; /* indexes; 0 if the route lacks the part, or predates claims */
+    bool is_retained;            /* the service has no instance left */
+};
+
 struct reg_route {
     struct slice service; /* as the service spells it; in lower case where only a key defines it */
     struct slice id;
@@ -82,6 +90,7 @@ struct reg_route {
     struct slice pool;        /* of an imported route (route_pool.h); empty otherwise */
     bool is_partial;          /* only the instances in the pool get requests, instead of all */
     uint32_t import_priority; /* in the original tool, where the highest comes first */
+    struct route_claim claim;
     /* Not content: a change of these alone is none for a gateway. */
     uint8_t source; /* enum route_source */
     uint64_t revision;

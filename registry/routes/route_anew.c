@@ -28,13 +28,33 @@ static void merge_service(void *arg, struct slice name)
     route_merge(arg, name);
 }
 
+/* The stored routes stay for their claims, so their services are merged too. */
+static void rebuild_note_stored(struct tx *tx, struct name_set *names)
+{
+    struct slice key;
+    struct slice record;
+    void *cursor = tx_cursor(tx, T_ROUTES);
+    for (bool more = tx_seek(cursor, none, &key, &record); more;
+         more = tx_next(cursor, &key, &record)) {
+        struct reg_route route;
+        stored_must(reg_route_decode(record, &route), "route");
+        name_set_add(names, route.service);
+    }
+    tx_cursor_free(cursor);
+}
+
 static void rebuild(struct route_target *to)
 {
     struct name_set names = {.text = BUF_INIT};
     struct buf bad = BUF_INIT;
     struct slice k;
     struct slice v;
-    tx_clear(to->tx, T_ROUTES);
+    to->is_rebuild = true;
+    if (to->r != NULL && to->r->feature_version >= FEATURE_ROUTE_CLAIMS) {
+        rebuild_note_stored(to->tx, &names);
+    } else {
+        tx_clear(to->tx, T_ROUTES);
+    }
     tx_clear(to->tx, T_ROUTE_ERRORS);
     tx_clear(to->tx, T_ROUTE_TOMBS);
     route_admission_delete_all(to->tx);
@@ -116,11 +136,15 @@ void routes_merge_all_later(struct reg *r)
     anew_store(r, &(struct anew){.table = 0});
 }
 
-bool reg_routes_are_rebuilding(struct reg_reader *rd)
+bool routes_rebuild_is_pending(struct tx *tx)
 {
     struct slice cursor;
-    return tx_lags(rd->tx) && !reg_read_is_historical(rd) &&
-           tx_get(rd->tx, T_META, anew_key, &cursor);
+    return tx_lags(tx) && tx_get(tx, T_META, anew_key, &cursor);
+}
+
+bool reg_routes_are_rebuilding(struct reg_reader *rd)
+{
+    return !reg_read_is_historical(rd) && routes_rebuild_is_pending(rd->tx);
 }
 
 void routes_forget_place(struct reg *r)

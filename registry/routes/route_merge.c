@@ -511,6 +511,7 @@ static void write_routes(struct merge *m, struct route_target *to, struct outcom
             out->any = out->content = true;
         } else {
             out->left = true;
+            route_claims_assign(m, &now);
             write_route(to, m->name, &now, order == 0 ? row : none, out);
             more = merge_next_winner(m, &at, &now);
         }
@@ -561,6 +562,7 @@ void route_merge(struct route_target *to, struct slice name)
     struct outcome out = {.any = false};
     gather_instances(&m);
     to->cost_us += COST_MERGE_US + (unsigned)(m.read / READ_A_US);
+    route_claims_begin(&m);
     gather_keys(&m);
     to->cost_us += (unsigned)(m.read / READ_A_US);
     if (m.left_out) {
@@ -571,6 +573,7 @@ void route_merge(struct route_target *to, struct slice name)
         merge_add_protection(&m);
     }
     write_routes(&m, to, &out);
+    route_claims_end(&m);
     must_have(&m.errors);
     write_errors(&m, to, &out);
     if (!out.left) {

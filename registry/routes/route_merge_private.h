@@ -5,6 +5,7 @@
 #include "base/hash_map.h"
 #include "base/vector.h"
 #include "registry/routes/route.h"
+#include "registry/routes/route_claim.h"
 #include "registry/routes/route_merge.h"
 #include "registry/routes/route_preview.h"
 #include "registry/routes/route_split.h"
@@ -65,6 +66,7 @@ struct merge {
     bool has_restrictions;     /* an instance publishes a protected or closed route */
     bool has_moves;            /* a candidate has `strip` or `rewrite` */
     VECTOR(uint64_t) admitted; /* the hashes of the protected fallback sets */
+    struct merge_claims claims;
 };
 
 static inline void must_have(const struct buf *b)

@@ -34,6 +34,7 @@ static struct slice stored_as_candidate(struct merge *m, struct slice id)
         stored_must(reg_route_decode(record, &route), "route");
         route.service = slice_of(NULL, 0);
         route.is_partial = false;
+        route.claim = (struct route_claim){.is_retained = false};
         reg_route_encode(&m->scratch, &route);
         must_have(&m->scratch);
     }

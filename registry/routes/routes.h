@@ -9,7 +9,8 @@
  * - a protected version stays while it is published, unless a higher revision has its match;
  * - instances without a share publish no route, and guards keep each instance's protection
  *   (route_release.c, route_protect.h);
- * - a route goes with the last instance that publishes it, unless a key defines it. */
+ * - a route goes with the last instance that publishes it, unless a key defines it, or its service
+ *   has no instance left (route_claim.h). */
 #ifndef REGISTRY_ROUTES_H_
 #define REGISTRY_ROUTES_H_
 

@@ -19,6 +19,8 @@ struct routes_state {
     } before_restore;
 };
 
+/* Returns true while later entries continue a rebuild (route_anew.c). */
+bool routes_rebuild_is_pending(struct tx *tx);
 /* Save the current routes for reg_routes_before_restore(). */
 void routes_copy_before_restore(struct reg *r);
 /* Free that copy if it has expired. */

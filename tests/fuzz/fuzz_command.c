@@ -12,6 +12,7 @@
 #include "registry/command.h"
 #include "registry/history/cluster_event.h"
 #include "registry/operator/migration.h"
+#include "registry/routes/route_claim.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -89,6 +90,13 @@ static void try_one(uint8_t type, struct slice body)
             struct reg_period period;
             if (reg_period_decode(body, &period) == 0) {
                 reg_command_period(&again, &period);
+            }
+            break;
+        }
+        case REG_CMD_UNCLAIM: {
+            struct reg_unclaim unclaim;
+            if (reg_unclaim_decode(body, &unclaim) == 0) {
+                reg_command_unclaim(&again, &unclaim);
             }
             break;
         }

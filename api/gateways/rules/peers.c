@@ -14,6 +14,7 @@ static void peers_encode(struct buf *record, const struct reg_route *route)
     shared.is_partial = false;
     shared.revision = shared.create_index = shared.modify_index = 0;
     shared.instances = 0;
+    shared.claim = (struct route_claim){.is_retained = false};
     buf_reset(record);
     reg_route_encode(record, &shared);
 }

@@ -1,8 +1,8 @@
 """Real gateways follow random releases without exposing a protected path.
 
-The events are those of tests/system/routes/test_release_properties.py. Anonymous requests run
-throughout, so they also meet each gateway in the middle of an update. Between the releases' events,
-an operator reloads or restarts the gateway, or its updater. SEED=N selects the events.
+The events are those of the two teams in tests/system/routes/test_release_properties.py. Anonymous
+requests run throughout, so they also meet each gateway in the middle of an update. Between the
+events, an operator reloads or restarts the gateway, or its updater. SEED=N selects the events.
 """
 
 import itertools
@@ -19,6 +19,7 @@ from tests.support.harness import until
 from tests.support.pki import Pki
 from tests.system.routes.release_fleet import Fleet
 from tests.system.routes.release_model import HOST, PREVIEW_HOST, REQUESTS, TAGS, random_versions
+from tests.system.routes.release_teams import SERVICES, Teams
 from tests.system.status.problems import wait_problem
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
@@ -50,49 +51,52 @@ def test_random_releases_expose_no_path(gateway, variant, server, backend, seed,
         is_exposed = status == 200 and versions[served].needs(probe.method, probe.path)
         return "exposed" if is_exposed else None
 
-    def new_fleet():
+    def new_fleet(service):
         chosen = random_versions(rng)
         ports = {tag: [] for tag in TAGS}
         for tag in TAGS * 2:
             name = f"{tag}-{len(names)}"
             ports[tag].append(backend(name).port)
             names[ports[tag][-1]], versions[name] = name, chosen[tag]
-        fleet = Fleet(node, rng, chosen, ports)
+        fleet = Fleet(node, rng, chosen, ports, service)
         fleet.start(TAGS[0], "passing")
         return fleet
 
-    def await_gateway(fleet):
+    def new_teams():
+        return Teams(node, rng, [new_fleet(service) for service in SERVICES])
+
+    def await_gateway(teams):
         for probe in PROBES:
-            what = f"{probe} after {fleet.log[-1]}"
+            what = f"{probe} after {teams.log[-1]}"
             until(what, lambda p=probe: is_consistent(gateway, node, names, p))
         assert not load.faults
 
-    def follow(fleet):
+    def follow(teams):
         action_round = rng.randrange(ROUNDS)
         for number in range(ROUNDS):
             for _ in range(rng.randint(1, 4)):
-                fleet.step()
+                teams.step()
                 time.sleep(rng.choice((0, 0.3, 1)))  # the next event meets an unfinished update
-            await_gateway(fleet)
-            if fleet.state.passing and not fleet.state.usable():
+            await_gateway(teams)
+            if any(each.state.passing and not each.state.usable() for each in teams.fleets):
                 wait_problem(node, "split_outage", Severity="critical")
             if number == action_round and (action := next(actions, None)):
-                fleet.log.append(action.__name__)
+                teams.log.append(action.__name__)
                 action(gateway)
-                await_gateway(fleet)
+                await_gateway(teams)
 
     actions = actions_for(gateway)
     actions = itertools.cycle(rng.sample(actions, len(actions)))
-    fleet = new_fleet()
+    teams = new_teams()
     gateway.start(node, tmp_path / "gateway")
     with JudgedLoad(gateway, PROBES, judge) as load:
         for _ in range(RELEASES):
             try:
-                follow(fleet)
+                follow(teams)
             except AssertionError as error:
-                error.add_note(fleet.describe())
+                error.add_note(teams.describe())
                 raise
-            fleet.clear()
-            fleet = new_fleet()
+            teams.clear()
+            teams = new_teams()
     print(f"\nCOUNTS {variant.label}: {load.counts['requests']} requests")
     assert not load.faults and any(load.counts[name] for name in versions)

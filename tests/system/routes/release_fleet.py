@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from tests.system.routes.release_model import PREVIEW_HOST, SERVICE, TAGS, random_split
 
 SPLIT = f"/v1/routes/split/{SERVICE}"
-PREVIEW = f"/v1/routes/preview/{SERVICE}/{PREVIEW_HOST}"
 
 
 @dataclass(frozen=True)
@@ -32,19 +31,22 @@ class State:
 class Fleet:
     """Applies one random event for each step(). ports has the possible ports of each tag."""
 
-    def __init__(self, node, rng, versions, ports):
+    def __init__(self, node, rng, versions, ports, service=SERVICE):
         self.node, self.rng, self.versions, self.ports = node, rng, versions, ports
+        self.service = service
+        self.split_path = f"/v1/routes/split/{service}"
+        self.preview_path = f"/v1/routes/preview/{service}/{PREVIEW_HOST}"
         self.snapshots = []
         self.log = []
         self.output = None  # of the last event, if it was an operator's command
         self.state = self.read()
 
     def read(self):
-        entries = self.node.get(f"/v1/health/service/{SERVICE}")
+        entries = self.node.get(f"/v1/health/service/{self.service}")
         passing = [e for e in entries if all(c["Status"] == "passing" for c in e["Checks"])]
-        split = self.node.request("GET", SPLIT)
+        split = self.node.request("GET", self.split_path)
         groups = split.json()["Splits"] if split.status == 200 else []
-        previews = self.node.get(f"/v1/routes/previews?service={SERVICE}")
+        previews = self.node.get(f"/v1/routes/previews?service={self.service}")
         return State(
             {e["Service"]["Port"]: e["Service"]["Tags"][0] for e in entries},
             frozenset(e["Service"]["Port"] for e in passing),
@@ -66,7 +68,7 @@ class Fleet:
         tag = tag or self.rng.choice(TAGS)
         port = self.rng.choice(self.ports[tag])
         status = status or self.rng.choice(("passing", "passing", "critical"))
-        instance = {"Name": SERVICE, "ID": str(port), "Address": "127.0.0.1", "Port": port}
+        instance = {"Name": self.service, "ID": str(port), "Address": "127.0.0.1", "Port": port}
         instance |= {"Tags": self.versions[tag].tags(), "Meta": self.versions[tag].meta()}
         instance["Check"] = {"TTL": "1h", "Status": status}
         self.node.put("/v1/agent/service/register", instance)
@@ -97,21 +99,21 @@ class Fleet:
         if self.state.split:
             self.save()  # a restore can then return each earlier split
         if self.rng.random() < 0.15:
-            self.node.delete(SPLIT)
+            self.node.delete(self.split_path)
             return "split", None
         split = random_split(self.rng)
         is_forced = self.rng.random() < 0.3
         body = {"Splits": [{"Tag": tag, "Weight": share} for tag, share in split.items()]}
-        response = self.node.request("PUT", SPLIT + "?force" * is_forced, body)
+        response = self.node.request("PUT", self.split_path + "?force" * is_forced, body)
         assert response.status in (200, 409), response.text
         return "forced split" if is_forced else "split", split, response.status
 
     def change_preview(self):
         tag = self.rng.choice((*TAGS, None))
         if tag is None:
-            self.node.delete(PREVIEW)
+            self.node.delete(self.preview_path)
         else:
-            self.node.put(f"{PREVIEW}?force", {"Tag": tag})
+            self.node.put(f"{self.preview_path}?force", {"Tag": tag})
         return "preview", tag
 
     def save(self):
@@ -128,7 +130,8 @@ class Fleet:
     def clear(self):
         for port in self.state.tags:
             self.node.put(f"/v1/agent/service/deregister/{port}")
-        self.node.delete(f"/v1/kv/routes/{SERVICE}/?recurse")
+        self.node.delete(f"/v1/kv/routes/{self.service}/?recurse")
+        self.node.delete(f"/v1/routes/claims/{self.service}")
 
     def describe(self):
         return "\n".join(map(str, [*self.versions.values(), *self.log, self.state]))

@@ -23,6 +23,7 @@ from tests.system.routes.release_model import (
     random_versions,
     random_versions_with_own_host,
 )
+from tests.system.routes.release_teams import SERVICES, Teams
 from tests.system.routes.split_weights import find_all
 
 RENDER = f"/v1/routes/render/envoy?auth_by={AUTH_BY}&allow_empty"
@@ -199,3 +200,31 @@ def test_random_releases_follow_the_rules(server, seed, kind, factor):
     node = server(config={"route_imports": kind == "imports"})
     for number in range(KINDS[kind][1] * factor):
         run_release(node, random.Random(f"{seed} {kind} {number}"), kind)
+
+
+def check_plan_of_teams(teams):
+    """The plan sends each request to the service that owns it, with that service's restrictions."""
+    for request, result in results_of(teams.node.get(RENDER))[HOST].items():
+        for port in result.weights:
+            fleet = next(fleet for fleet in teams.fleets if port in fleet.state.tags)
+            assert fleet.service == teams.routes[request]["Service"], request
+            published = fleet.versions[fleet.state.tags[port]].needs(*request)
+            assert published <= result.needs, f"{port} is exposed to {request}"
+
+
+@pytest.mark.parametrize("count", [4, pytest.param(150, marks=pytest.mark.long)], ids="x{}".format)
+def test_two_teams_keep_their_protected_requests(server, seed, count):
+    node = server()
+    other_ports = {tag: [port + 100 for port in ports] for tag, ports in PORTS.items()}
+    for number in range(count):
+        rng = random.Random(f"{seed} teams {number}")
+        pairs = zip((PORTS, other_ports), SERVICES, strict=True)
+        teams = Teams(node, rng, [Fleet(node, rng, random_versions(rng), *pair) for pair in pairs])
+        try:
+            for _ in range(STEPS):
+                teams.step()
+                check_plan_of_teams(teams)
+        except AssertionError as error:
+            error.add_note(teams.describe())
+            raise
+        teams.clear()
