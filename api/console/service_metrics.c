@@ -56,7 +56,7 @@ static bool service_metrics_add_registered(struct api_req *r, struct service_sam
     return ok;
 }
 
-/* Adds the services that have only routes. Returns false if memory is exhausted. */
+/* Adds the services that have only pinned routes. Returns false if memory is exhausted. */
 static bool service_metrics_add_routed(struct api_req *r, struct service_samples *samples)
 {
     struct slice previous = {NULL, 0};
@@ -65,7 +65,8 @@ static bool service_metrics_add_routed(struct api_req *r, struct service_samples
     bool ok = true;
     reg_routes(r->reader, &it, slice_of(NULL, 0));
     while (ok && reg_routes_next(&it, &route)) {
-        if (route.disabled || !route_is_active(r, &route) || slice_ieq(route.service, previous)) {
+        if (route.disabled || route.claim.is_retained || !route_is_active(r, &route) ||
+            slice_ieq(route.service, previous)) {
             continue;
         }
         previous = route.service;

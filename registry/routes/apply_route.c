@@ -23,7 +23,7 @@ static void merge_service(void *arg, struct slice name)
 
 /* ---- what is to be merged ---- */
 
-/* Whether an imported route is partial depends on all instances, also on those without routes. */
+/* Whether a route is partial or retained depends on all instances, also on those without routes. */
 static void routes_note_pools(struct reg *r, struct slice name)
 {
     if (tx_count(r->tx, T_ROUTES) == 0) {
@@ -36,12 +36,12 @@ static void routes_note_pools(struct reg *r, struct slice name)
     const struct slice prefix = key_set_prefix(&room, name);
     void *cursor = tx_cursor(r->tx, T_ROUTES);
     for (bool more = tx_seek(cursor, prefix, &key, &record);
-         more && slice_starts(key, prefix) && route.pool.len == 0;
+         more && slice_starts(key, prefix) && route.pool.len == 0 && !route.claim.is_retained;
          more = tx_next(cursor, &key, &record)) {
         stored_must(reg_route_decode(record, &route), "route");
     }
     tx_cursor_free(cursor);
-    if (route.pool.len > 0) {
+    if (route.pool.len > 0 || route.claim.is_retained) {
         name_set_add(&r->routes->pending, name);
     }
 }

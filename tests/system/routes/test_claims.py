@@ -100,6 +100,9 @@ def test_routes_outlive_their_last_instance(server):
     node.output("routes", "unclaim", "Orders")
     assert owner(node, "/orders/7") == "billing"
     assert node.get("/v1/routes/service/orders") == []
+    stop(node, "billing")
+    publish(node, "billing")  # its new version has no routes
+    assert owner(node, "/orders/7") == "shop"
 
 
 def test_a_pinned_route_overrides_claims(server):

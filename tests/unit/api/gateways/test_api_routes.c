@@ -19,6 +19,7 @@ static int begin(void **state)
     (void)state;
     test_api_init(&T);
     T.known_leader = T.open[0] = true;
+    T.store.history_bytes = 1 << 24; /* a delta needs the earlier claims */
     test_api_start(&T);
     test_node(&T.store, "n1", "10.0.0.1");
     test_client_open(&T, &C);

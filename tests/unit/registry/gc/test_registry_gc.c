@@ -245,13 +245,17 @@ static void see_keys(struct side *d)
     }
 }
 
-/* They are merged as rows are swept. So they are the same when nothing is left. */
+/* They are merged as rows are swept. So they are the same when nothing is left. A later merge can
+ * find a service empty, and retain routes that an earlier one would have deleted. */
 static void see_routes(struct side *d)
 {
     struct reg_iter it;
     struct reg_route r;
     reg_routes(d->s.rd, &it, slice_of(NULL, 0));
     while (!lags && reg_routes_next(&it, &r)) {
+        if (r.claim.is_retained) {
+            continue;
+        }
         see_text(d, "\nroute", r.id);
         see_text(d, "of", r.service);
         see_text(d, "path", r.path);

@@ -138,9 +138,9 @@ static void a_service_has_its_own_route_again_when_the_key_is_swept(void **state
     sweep_out();
     assert_string_equal(paths(), "/own ");
     (void)test_deregister(&S, "n", "", "");
-    assert_string_equal(paths(), "");
+    assert_string_equal(paths(), "/own "); /* it outlives its last instance */
     sweep_out();
-    assert_string_equal(paths(), "");
+    assert_string_equal(paths(), "/own ");
 }
 
 /* ---- checks of type "session" ---- */

@@ -109,7 +109,17 @@ static struct reg_route find(const char *service, const char *id)
 
 /* ---- instances ---- */
 
-static void a_route_lives_as_long_as_an_instance_publishes_it(void **state)
+static void pass_hours(unsigned hours)
+{
+    struct buf cmd = BUF_INIT;
+    for (unsigned i = 0; i < 4 * hours; i++) {
+        reg_command_kv(&cmd, &(struct reg_kv_op){.verb = REG_KV_DELETE, .key = SLICE_LIT("none")});
+        (void)test_store_apply_after(&S, &cmd, 0, INT64_C(900) * 1000000000);
+    }
+    buf_fini(&cmd);
+}
+
+static void a_route_outlives_its_last_instance_for_72_hours(void **state)
 {
     (void)state;
     web("n1", "a", "passing", META("route-x", "/x"));
@@ -117,8 +127,19 @@ static void a_route_lives_as_long_as_an_instance_publishes_it(void **state)
     assert_routes("x /x x2");
     test_deregister(&S, "n1", "a", "");
     assert_routes("x /x x1");
+    const uint64_t since = find("web", "x").claim.since[CLAIM_REQUESTS];
     test_deregister(&S, "n2", "", "");
-    assert_routes("");
+    pass_hours(71);
+    assert_routes("x /x x0");
+
+    web("n1", "a", "passing", META("route-renamed", "/x"));
+    assert_true(since > 0 && find("web", "renamed").claim.since[CLAIM_REQUESTS] == since);
+    test_deregister(&S, "n1", "a", "");
+    pass_hours(71);
+    test_put(&S, "routes/web/pin", "/pin"); /* another merge does not extend the period */
+    assert_routes("pin /pin x0, renamed /x x0");
+    pass_hours(2);
+    assert_routes("pin /pin x0");
 }
 
 static void only_what_gateways_must_know_moves_the_index(void **state)
@@ -372,7 +393,7 @@ static void a_file_that_never_had_routes_gets_them_when_it_is_opened(void **stat
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_route_lives_as_long_as_an_instance_publishes_it),
+        TEST(a_route_outlives_its_last_instance_for_72_hours),
         TEST(only_what_gateways_must_know_moves_the_index),
         TEST(the_highest_revision_wins_in_a_rolling_deploy),
         TEST(without_a_revision_the_youngest_instance_is_believed),
