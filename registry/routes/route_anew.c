@@ -28,7 +28,7 @@ static void merge_service(void *arg, struct slice name)
     route_merge(arg, name);
 }
 
-/* The stored routes stay for their claims, so their services are merged too. */
+/* The merge of a service needs its stored routes for their claims, and deletes them itself. */
 static void rebuild_note_stored(struct tx *tx, struct name_set *names)
 {
     struct slice key;

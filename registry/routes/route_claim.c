@@ -10,6 +10,7 @@
 #include "registry/codec.h"
 #include "registry/core/index.h"
 #include "registry/gc/expiring_rows.h"
+#include "registry/gc/gc_rows.h"
 #include "registry/routes/route_merge_private.h"
 #include "registry/routes/routes_private.h"
 
@@ -120,6 +121,19 @@ static void claims_read_routes(struct merge *m, bool is_empty)
     }
 }
 
+/* Deletes the stored routes of the service, because a restore gives every route a new index. */
+static void claims_clear_routes(struct merge *m)
+{
+    struct key room;
+    struct tx_scan row;
+    const struct slice prefix = key_set_prefix(&room, m->name);
+    while (gc_first_row(m->to->tx, T_ROUTES, prefix, &row) && slice_starts(row.key, prefix)) {
+        struct key key = {.len = row.key.len};
+        memcpy(key.p, row.key.p, key.len);
+        (void)tx_del(m->to->tx, T_ROUTES, key_slice(&key)); /* it was found */
+    }
+}
+
 /* Reads the rows of the service in T_INDEX. */
 static void claims_read_rows(struct merge *m)
 {
@@ -148,6 +162,9 @@ void route_claims_begin(struct merge *m)
     }
     if (!to->drops_claims) {
         claims_read_routes(m, m->n_instances == 0);
+    }
+    if (to->is_rebuild) {
+        claims_clear_routes(m);
     }
     claims_read_rows(m);
     if (to->drops_claims) {

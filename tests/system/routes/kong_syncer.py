@@ -2,6 +2,7 @@
 
 from tests.interop.gateways.kong_sync import documented_arguments
 from tests.support.harness import FAULT_REPORT, until
+from tests.system.routes.sample_services import retire
 from tests.system.routes.syncer import Syncer
 
 
@@ -28,7 +29,7 @@ class KongSyncer:
         return [*documented_arguments(self.kong.admin_url), *flags]
 
     def remove(self, instance):
-        self.node.put(f"/v1/agent/service/deregister/{instance}")
+        retire(self.node, instance)
 
     def call(self, method, path, body=None):
         """Send a request as another client would. It must succeed."""

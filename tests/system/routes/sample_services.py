@@ -17,6 +17,12 @@ def register(server, name, port, meta, **fields):
     return response.headers.get("X-Route-Errors", "")
 
 
+def retire(server, name):
+    """Deregister the instance whose ID is its service's name, and remove the service's routes."""
+    server.put(f"/v1/agent/service/deregister/{name}")
+    server.delete(f"/v1/routes/claims/{name}")
+
+
 def curl_body(command):
     return re.search(r"-d '(.*)'", command, re.DOTALL)[1]
 

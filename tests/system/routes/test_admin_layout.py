@@ -35,7 +35,7 @@ def test_first_matching_route_has_the_highest_priority(server, seed, target):
     rng = random.Random(seed)
     node = server()
     for number in range(150):
-        register(node, f"s{number}", 9, {"route-r": random_route(rng)})
+        node.put(f"/v1/routes/service/s{number}/r", random_route(rng))  # no pinned route waits
     priorities = kong_priorities(node, target)
     paths = [p for n in (1, 2, 3, 4) for p in itertools.product("abc", repeat=n)]
     compared = 0

@@ -7,6 +7,7 @@ import pytest
 
 from tests.support.harness import until
 from tests.system.console.helpers import NO_HISTORY
+from tests.system.routes.sample_services import retire
 
 CLUSTERS = 300
 ENDPOINTS = "/v3/discovery:endpoints"
@@ -85,7 +86,7 @@ def test_cluster_of_the_running_routes_stays_with_current_instances(server):
     node.put("/v1/agent/service/deregister/web")
     node.put("/v1/agent/service/register", {"Name": "web", "Port": 82, "Tags": ["blue"]})
     assert cluster_ports(poll(node, "clusters", running)) == [("web..blue", 82)]
-    node.put("/v1/agent/service/deregister/web")
+    retire(node, "web")
     assert poll(node, "clusters", running)["resources"] == []
 
 

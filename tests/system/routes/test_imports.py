@@ -111,8 +111,8 @@ def test_rate_limit_reaches_apisix_and_kong_and_is_reported_elsewhere(importing)
 
 
 def test_base_path_yields_to_an_equal_route_also_in_a_held_configuration(importing):
-    register(importing, "a", 9, {"base_path": "/shared", "rate_limit": "7"})
     register(importing, "z", 9, {"route-z": "/shared/* auth=required"})
+    register(importing, "a", 9, {"base_path": "/shared", "rate_limit": "7"})
     assert importing.get("/v1/routes/match?path=/shared/x")["Route"]["Service"] == "z"
     held = [{"Service": "a", "Routes": importing.get("/v1/routes/service/a")}]
     path = "/v1/routes/render/apisix-json"
@@ -141,14 +141,16 @@ def conflicts(node):
 def test_identical_routes_are_one_conflict(plain):
     names = [f"s{number:03}" for number in range(100)]
     for name in names:
-        register(plain, name, 9, {"route-health": "GET /health"})
+        plain.put(f"/v1/routes/service/{name}/health", "GET /health")
     assert conflicts(plain) == [names]
+    plain.delete("/v1/kv/routes/?recurse")
 
 
 def test_partial_overlaps_are_separate_conflicts(plain):
     for name, methods in {"a": "GET", "b": "GET,POST", "c": "POST", "d": "POST"}.items():
-        register(plain, name, 9, {"route-x": f"{methods} /x"})
+        plain.put(f"/v1/routes/service/{name}/x", f"{methods} /x")
     assert conflicts(plain) == [["a", "b"], ["b", "c", "d"]]
+    plain.delete("/v1/kv/routes/?recurse")
 
 
 @pytest.mark.parametrize(

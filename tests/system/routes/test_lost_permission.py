@@ -29,6 +29,7 @@ def publish(node, name, address, host=None):
 
 def deregister(node, name, host=None):
     node.put("/v1/catalog/deregister", {"Node": host or name, "ServiceID": name})
+    node.delete(f"/v1/routes/claims/{name}")
 
 
 def populate(node):

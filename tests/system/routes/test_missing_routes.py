@@ -116,6 +116,8 @@ def test_limited_token_follows_the_removal_of_all_routes(server, start):
         publish(node, f"web{i}", WEB, host="web")
     gateways = start(node, node.create_token(LIMITED))
     node.put("/v1/catalog/deregister", {"Node": "web"})
+    for i in range(70):
+        node.delete(f"/v1/routes/claims/web{i}")
     until("the removal", lambda: not any(gateways.have(WEB)))
     assert "Error" not in gateways.watcher.log() + gateways.sync.copies[0].log()
 

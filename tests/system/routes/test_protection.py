@@ -194,8 +194,8 @@ def test_tie_between_services_stays_a_conflict(node):
     publish(node, "shop", "GET /admin/*", "/admin/* auth=required")
     assert node.get("/v1/routes/conflicts") == []
     publish(node, "blog", "GET /admin/*")
-    assert access(node, "/admin/x") == "blog"
-    assert node.get("/v1/routes/conflicts")[0]["Serves"]["Service"] == "blog"
+    assert access(node, "/admin/x") == "shop login"
+    assert node.get("/v1/routes/conflicts")[0]["Hidden"][0]["Service"] == "blog"
 
 
 def test_previous_version_of_a_route_neither_weakens_nor_disturbs_the_current_one(node):
@@ -312,13 +312,13 @@ def test_route_of_another_service_does_not_expose_its_peer(node):
 
 
 @pytest.mark.parametrize("name", ["all", "write"])  # sorts before and after "post"
-def test_services_share_an_open_route_beside_a_shared_protected_one(node, name):
+def test_services_share_an_open_route_but_no_protected_one(node, name):
     open_tags = router(name, "PathPrefix(`/api`)") + service("shared")
     post = router("post", "PathPrefix(`/api`) && Method(`POST`)", "middlewares=staff@file")
     publish(node, "a", Tags=open_tags + post[1:])
     publish(node, "b", Tags=open_tags + post[1:])
     assert access(node, "/api", method="POST") == "a login"
-    assert [len(match(node, "/api", method)["Instances"]) for method in ("GET", "POST")] == [2, 2]
+    assert [len(match(node, "/api", method)["Instances"]) for method in ("GET", "POST")] == [2, 1]
 
     publish(node, "a", Tags=open_tags)  # its open route must not reach b's protected requests
     assert len(match(node, "/api", "POST")["Instances"]) == 1

@@ -12,6 +12,7 @@ import pytest
 
 from tests.support.harness import MANAGEMENT_TOKEN, freeze, until
 from tests.support.pki import Pki
+from tests.system.routes.sample_services import retire
 from tests.system.routes.fake_apisix import FakeApisix, error
 from tests.system.routes.syncer import Syncer
 from tests.system.routes.watcher import wait_state
@@ -40,7 +41,7 @@ class Scenarios:
         sync.publish("old", {"x": "/old"})
         sync.publish("web", {"open": "/web/*"})
         sync.once()
-        sync.node.put("/v1/agent/service/deregister/old")
+        retire(sync.node, "old")
         sync.publish("web", WEB, port=10)
         before = sync.apisix.revision()
         changes = [
@@ -95,7 +96,7 @@ class Scenarios:
         assert "routes/taken.x: apisix does not own the upstream taken" in output
         assert set(sync.routes()) == {"mine", *WEB_IDS}
         for service in ("web", "taken"):
-            sync.node.put(f"/v1/agent/service/deregister/{service}")
+            retire(sync.node, service)
         sync.once()
         assert sync.contents() == foreign
 
@@ -103,7 +104,7 @@ class Scenarios:
         sync.publish("web", WEB)
         sync.once()
         sync.put("routes/mine", {"uri": "/mine", "upstream_id": "web"})
-        sync.node.put("/v1/agent/service/deregister/web")
+        retire(sync.node, "web")
         assert "still using" in sync.once(status=1)
         assert set(sync.routes()) == {"mine"}
         sync.wait_ports("web")
@@ -310,7 +311,7 @@ class Scenarios:
             line = f"/{name}/{rng.randrange(3)}/* auth={rng.choice(['none', 'required'])}"
             sync.publish(name, {rng.choice("ab"): line}, port=rng.randint(9, 12))
             if rng.random() < 0.3:
-                sync.node.put(f"/v1/agent/service/deregister/{name}")
+                retire(sync.node, name)
         converged = "Dry run: 0 to create, 0 to update, 0 to delete"
         until("convergence", lambda: sync.once("-dry-run").startswith(converged))
         # One copy can scan before the other has written the last change. Three scans include two of
@@ -391,7 +392,7 @@ def test_older_api_causes_no_writes(sync, setting):
     sync.publish("web", WEB)
     assert "6 created" in sync.once()
     assert sync.once() == UNCHANGED
-    sync.node.put("/v1/agent/service/deregister/web")
+    retire(sync.node, "web")
     assert "6 deleted" in sync.once()
 
 
@@ -480,7 +481,7 @@ def test_normalized_fields_are_not_drift(sync):
 def test_outdated_reference_check_is_retried(sync):
     sync.publish("web", WEB)
     sync.once()
-    sync.node.put("/v1/agent/service/deregister/web")
+    retire(sync.node, "web")
     errors = [error(400, "can not delete this upstream, route [web.open] is still using it now")]
 
     def intercept(request):

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from tests.support.harness import until
-from tests.system.routes.sample_services import register
+from tests.system.routes.sample_services import register, retire
 from tests.system.routes.watcher import publish, wait_state, watcher_factory
 
 pytestmark = pytest.mark.ci
@@ -71,7 +71,7 @@ def test_last_good_file_is_restored_after_rejection_sigterm_and_sigkill(node, wa
     watcher.wait_text("/slow")
     watcher.kill()
     assert "/slow" in watcher.text()
-    node.put("/v1/agent/service/deregister/kept")
+    retire(node, "kept")
     publish(node, "/bad")
     watcher.start()
     watcher.wait_text("/good")
@@ -122,7 +122,7 @@ def test_instances_are_updated_while_new_routes_are_rejected(node, watch):
     node.put("/v1/agent/check/fail/c1")
     until("the removal of the failed instance", lambda: ports() == ["2"])
     assert "/good" in watcher.text() and "bad" not in watcher.text()
-    node.put("/v1/agent/service/deregister/other")
+    retire(node, "other")
     wait_state(node, "old-routes", "current")
 
 
@@ -149,13 +149,14 @@ def test_large_change_is_delayed_until_a_timeout_or_a_release(node, watch):
     delayed.stop()
 
     # A route that shadows the routes of another service is also a large change.
-    publish(node, "/* prio=9", "greedy", 2)
+    node.put("/v1/routes/service/greedy/x", "/* prio=9")
     delayed = watch("delayed", "-share=50%", "-after=1h", target="nginx", service=None)
     report = wait_state(node, "delayed", "waiting")
     assert report["Waiting"]["Error"] == "kept loses 1 of its 1 routes, the first to greedy"
     node.output("routes", "release", "delayed")
     delayed.wait_text("greedy")
     wait_state(node, "delayed", "current")
+    node.delete("/v1/routes/service/greedy/x")
 
 
 def test_envoy_status_follows_from_its_discovery_requests(node):

@@ -61,8 +61,13 @@ def watcher_factory(server, parent):
 
 
 def deregister_all(server):
-    for service_id in server.get("/v1/agent/services"):
+    """Deregister all instances, and remove the routes that would outlive them."""
+    instances = server.get("/v1/agent/services")
+    services = {instance["Service"] for instance in instances.values()}
+    for service_id in instances:
         server.put(f"/v1/agent/service/deregister/{quote(service_id, safe='')}")
+    for service in services | {route["Service"] for route in server.get("/v1/routes")}:
+        server.delete(f"/v1/routes/claims/{quote(service, safe='')}")
 
 
 def publish(server, routes, service="kept", port=1):
