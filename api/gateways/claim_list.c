@@ -68,13 +68,13 @@ void claim_list_describe(struct buf *text,
     const struct reg_route *rival = &list->routes[list->verdicts[i].rival];
     const bool is_visible = acl_may(acl, ACL_SERVICE, rival->service, ACL_READ);
     const struct slice name = is_visible ? rival->service : SLICE_LIT("SERVICE");
-    buf_printf(
-        text, "%s%.*s%s %s, because %.*s has %s those requests. ",
-        route->match == ROUTE_REGEX ? "~" : "", (int)MIN(route->path.len, (size_t)PATH_SHOWN_MAX),
-        route->path.p, route->match == ROUTE_PREFIX ? "*" : "",
-        list->verdicts[i].state == CLAIM_DEMOTED ? "is ordered without its prio" : "waits",
-        SLICE_ARGS(is_visible ? name : SLICE_LIT("another service")),
-        rival->source == ROUTE_KV ? "pinned a route for" : "an older claim on");
+    buf_printf(text, "%s%.*s%s %s, because %.*s has %s those requests. ",
+               route->match == ROUTE_REGEX ? "~" : "",
+               (int)MIN(route->path.len, (size_t)PATH_SHOWN_MAX), route->path.p,
+               route->match == ROUTE_PREFIX ? "*" : "",
+               list->verdicts[i].state == CLAIM_DEMOTED ? "is ordered without its prio" : "waits",
+               SLICE_ARGS(is_visible ? name : SLICE_LIT("another service")),
+               rival->source == ROUTE_KV ? "pinned a route for" : "an older claim on");
     if (rival->source == ROUTE_KV) {
         buf_printf(text, "To move them, its owner runs `rollcall kv delete routes/");
         for (size_t k = 0; k < name.len; k++) {

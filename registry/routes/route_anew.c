@@ -9,6 +9,7 @@
 #include "registry/gc/budget.h"
 #include "registry/gc/live.h"
 #include "registry/routes/route_admission.h"
+#include "registry/routes/route_claim.h"
 #include "registry/routes/route_merge.h"
 #include "registry/routes/route_publish.h"
 #include "registry/routes/routes.h"
@@ -28,33 +29,17 @@ static void merge_service(void *arg, struct slice name)
     route_merge(arg, name);
 }
 
-/* The merge of a service needs its stored routes for their claims, and deletes them itself. */
-static void rebuild_note_stored(struct tx *tx, struct name_set *names)
-{
-    struct slice key;
-    struct slice record;
-    void *cursor = tx_cursor(tx, T_ROUTES);
-    for (bool more = tx_seek(cursor, none, &key, &record); more;
-         more = tx_next(cursor, &key, &record)) {
-        struct reg_route route;
-        stored_must(reg_route_decode(record, &route), "route");
-        name_set_add(names, route.service);
-    }
-    tx_cursor_free(cursor);
-}
-
 static void rebuild(struct route_target *to)
 {
     struct name_set names = {.text = BUF_INIT};
     struct buf bad = BUF_INIT;
     struct slice k;
     struct slice v;
-    to->is_rebuild = true;
+    struct previous_routes previous = {.records = BUF_INIT};
     if (to->r != NULL && to->r->feature_version >= FEATURE_ROUTE_CLAIMS) {
-        rebuild_note_stored(to->tx, &names);
-    } else {
-        tx_clear(to->tx, T_ROUTES);
+        route_claims_save(to->tx, &previous, &names);
     }
+    tx_clear(to->tx, T_ROUTES);
     tx_clear(to->tx, T_ROUTE_ERRORS);
     tx_clear(to->tx, T_ROUTE_TOMBS);
     route_admission_delete_all(to->tx);
@@ -90,7 +75,11 @@ static void rebuild(struct route_target *to)
     while (rd_left(&it) > 0) {
         route_judge_key(to->tx, rd_bytes(&it));
     }
+    to->previous = &previous;
     name_set_drain(&names, merge_service, to);
+    to->previous = NULL;
+    buf_fini(&previous.records);
+    hash_map_fini(&previous.offsets);
     buf_fini(&bad);
     buf_fini(&names.text);
 }

@@ -10,7 +10,6 @@
 #include "registry/codec.h"
 #include "registry/core/index.h"
 #include "registry/gc/expiring_rows.h"
-#include "registry/gc/gc_rows.h"
 #include "registry/routes/route_merge_private.h"
 #include "registry/routes/routes_private.h"
 
@@ -79,22 +78,60 @@ static struct slice claim_retention_key(struct key *key, struct slice service)
     return expiring_key(key, &retained_services, service, SLICE_LIT(""));
 }
 
+static uint64_t claims_service_hash(struct slice service)
+{
+    struct key key;
+    return hash64(HASH64_INIT, key_set_name(&key, service));
+}
+
+void route_claims_save(struct tx *tx, struct previous_routes *previous, struct name_set *services)
+{
+    struct slice key;
+    struct slice record;
+    void *cursor = tx_cursor(tx, T_ROUTES);
+    for (bool more = tx_seek(cursor, slice_of(NULL, 0), &key, &record); more;
+         more = tx_next(cursor, &key, &record)) {
+        struct reg_route route;
+        stored_must(reg_route_decode(record, &route), "route");
+        const uint64_t hash = claims_service_hash(route.service);
+        if (hash_map_find(&previous->offsets, hash) == NULL) {
+            (void)hash_map_put(&previous->offsets, hash, previous->records.len); /* see below */
+            name_set_add(services, route.service);
+        }
+        buf_put_bytes(&previous->records, record);
+    }
+    tx_cursor_free(cursor);
+    stored_must(buf_ok(&previous->records) && !previous->offsets.failed ? 0 : E_NOMEM, "routes");
+}
+
+/* Returns records that start with the routes of the service. They may be in @copy. */
+static struct rd claims_stored_routes(const struct merge *m, struct buf *copy)
+{
+    const struct previous_routes *previous = m->to->previous;
+    if (previous == NULL) {
+        merge_copy_routes(m, copy);
+        return rd_of(buf_slice(copy));
+    }
+    const uint64_t *offset = hash_map_find(&previous->offsets, claims_service_hash(m->name));
+    return rd_of(offset != NULL ? slice_from(buf_slice(&previous->records), *offset)
+                                : SLICE_LIT(""));
+}
+
 /* Reads the stored routes of the service. It adds the published ones as candidates if the service
  * @is_empty, and their retention has not ended. */
 static void claims_read_routes(struct merge *m, bool is_empty)
 {
     struct key room;
-    struct slice key;
-    struct slice record;
+    struct buf copy = BUF_INIT;
     struct expiring_row retention;
     const bool was_retained =
         expiring_find(m->to->tx, claim_retention_key(&room, m->name), &retention);
-    const struct slice prefix = key_set_prefix(&room, m->name);
-    void *cursor = tx_cursor(m->to->tx, T_ROUTES);
-    for (bool more = tx_seek(cursor, prefix, &key, &record); more && slice_starts(key, prefix);
-         more = tx_next(cursor, &key, &record)) {
+    for (struct rd records = claims_stored_routes(m, &copy); rd_left(&records) > 0;) {
         struct reg_route route;
-        stored_must(reg_route_decode(record, &route), "route");
+        stored_must(reg_route_decode(rd_bytes(&records), &route), "route");
+        if (!slice_ieq(route.service, m->name)) {
+            break;
+        }
         for (enum claim_part part = 0; part < CLAIM_PARTS; part++) {
             (void)hash_map_put(&m->claims.known, claim_part_hash(&route, part),
                                route.claim.since[part]); /* route_claims_end() checks it */
@@ -113,24 +150,11 @@ static void claims_read_routes(struct merge *m, bool is_empty)
         route.claim = (struct route_claim){.is_retained = false};
         merge_add_candidate(m, &route);
     }
-    tx_cursor_free(cursor);
+    buf_fini(&copy);
     if (m->claims.retains && !was_retained) {
         expiring_put(m->to->r, &retained_services, claim_retention_key(&room, m->name), m->name);
     } else if (!m->claims.retains) {
         expiring_delete(m->to->r, &retained_services, claim_retention_key(&room, m->name));
-    }
-}
-
-/* Deletes the stored routes of the service, because a restore gives every route a new index. */
-static void claims_clear_routes(struct merge *m)
-{
-    struct key room;
-    struct tx_scan row;
-    const struct slice prefix = key_set_prefix(&room, m->name);
-    while (gc_first_row(m->to->tx, T_ROUTES, prefix, &row) && slice_starts(row.key, prefix)) {
-        struct key key = {.len = row.key.len};
-        memcpy(key.p, row.key.p, key.len);
-        (void)tx_del(m->to->tx, T_ROUTES, key_slice(&key)); /* it was found */
     }
 }
 
@@ -163,15 +187,12 @@ void route_claims_begin(struct merge *m)
     if (!to->drops_claims) {
         claims_read_routes(m, m->n_instances == 0);
     }
-    if (to->is_rebuild) {
-        claims_clear_routes(m);
-    }
     claims_read_rows(m);
     if (to->drops_claims) {
         hash_map_clear(&m->claims.known);
     }
     /* A restored route without a row predates claims. */
-    const bool is_restored = to->is_rebuild || routes_rebuild_is_pending(to->tx);
+    const bool is_restored = to->previous != NULL || routes_rebuild_is_pending(to->tx);
     m->claims.new_index = is_restored && !to->drops_claims ? 0 : to->index;
 }
 

@@ -14,7 +14,9 @@
 #include "registry/routes/route.h"
 
 struct merge;
+struct name_set;
 struct reg;
+struct tx;
 
 /* Deletes the retained routes of a service, and makes its other routes the newest claims. */
 struct reg_unclaim {
@@ -28,6 +30,16 @@ void apply_unclaim(struct reg *r, const struct reg_unclaim *command, struct reg_
 
 /* Returns the name in the label `gateway`, or an empty slice if @route is for all gateways. */
 struct slice route_claim_gateway(const struct reg_route *route);
+
+/* The routes from before a restore, which clears their table. */
+struct previous_routes {
+    struct buf records;      /* by service, each written with buf_put_bytes() */
+    struct hash_map offsets; /* of the first record of each service */
+};
+
+/* Copies all routes to the zeroed @previous, whose members the caller frees, and adds their
+ * services to @services. */
+void route_claims_save(struct tx *tx, struct previous_routes *previous, struct name_set *services);
 
 /* The claims of one merge. The fields are private. */
 struct merge_claims {

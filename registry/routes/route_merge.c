@@ -352,6 +352,11 @@ static void copy_rows(struct tx *tx, enum table t, struct slice name, struct buf
     must_have(out);
 }
 
+void merge_copy_routes(const struct merge *m, struct buf *out)
+{
+    copy_rows(m->to->tx, T_ROUTES, m->name, out);
+}
+
 static struct slice tomb_key(char p[12], uint64_t index, uint32_t seq)
 {
     for (int i = 0; i < 8; i++) {

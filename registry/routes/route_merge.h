@@ -10,11 +10,11 @@ struct route_target {
     struct tx *tx;
     struct reg *r; /* NULL: nobody is told */
     uint64_t index;
-    uint32_t seq;      /* of tombstones */
-    unsigned cost_us;  /* of what was merged, as it takes on a slow machine; the same everywhere */
-    bool indexed;      /* route_publishers.h may be used, because @tx is the writer's */
-    bool is_rebuild;   /* all services are merged after a restore */
-    bool drops_claims; /* REG_CMD_UNCLAIM */
+    uint32_t seq;     /* of tombstones */
+    unsigned cost_us; /* of what was merged, as it takes on a slow machine; the same everywhere */
+    bool indexed;     /* route_publishers.h may be used, because @tx is the writer's */
+    const struct previous_routes *previous; /* set while a restore merges all services at once */
+    bool drops_claims;                      /* REG_CMD_UNCLAIM */
 };
 
 /* Merge what instances and keys say of the service @name, which is in lower case. */

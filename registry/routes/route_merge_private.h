@@ -94,6 +94,8 @@ void merge_add_candidate_of_set(struct merge *m, const struct reg_route *r, uint
 void merge_add_derived(struct merge *m, const struct reg_route *route);
 /* Updates `has_protected` and `protected_source` for a candidate. */
 void merge_note_protection(struct merge *m, const struct reg_route *route);
+/* Appends the stored routes of the service to @out, each with buf_put_bytes(). */
+void merge_copy_routes(const struct merge *m, struct buf *out);
 /* Sorts the candidates by ID, and then by precedence. */
 void merge_sort_candidates(struct merge *m);
 /* Fills @out with the next winner from the candidate *@at on. Returns false at the end. */

@@ -321,6 +321,7 @@ def test_restore_adds_no_instance_to_removed_routes_that_were_never_confirmed(se
     for kind in ("clusters", "routes"):
         envoy.poll(kind)
     stop(node, BLUE)
+    node.delete("/v1/routes/claims/web")
     start(node, "all", GREEN)
     node.put("/v1/snapshot", node.request("GET", "/v1/snapshot").body)
     envoy.poll("clusters")

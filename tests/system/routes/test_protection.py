@@ -312,13 +312,13 @@ def test_route_of_another_service_does_not_expose_its_peer(node):
 
 
 @pytest.mark.parametrize("name", ["all", "write"])  # sorts before and after "post"
-def test_services_share_an_open_route_but_no_protected_one(node, name):
+def test_a_newer_service_gets_no_share_of_protected_requests(node, name):
     open_tags = router(name, "PathPrefix(`/api`)") + service("shared")
     post = router("post", "PathPrefix(`/api`) && Method(`POST`)", "middlewares=staff@file")
     publish(node, "a", Tags=open_tags + post[1:])
     publish(node, "b", Tags=open_tags + post[1:])
     assert access(node, "/api", method="POST") == "a login"
-    assert [len(match(node, "/api", method)["Instances"]) for method in ("GET", "POST")] == [2, 1]
+    assert [len(match(node, "/api", method)["Instances"]) for method in ("GET", "POST")] == [1, 1]
 
     publish(node, "a", Tags=open_tags)  # its open route must not reach b's protected requests
     assert len(match(node, "/api", "POST")["Instances"]) == 1

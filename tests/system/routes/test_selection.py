@@ -46,7 +46,8 @@ def test_imported_route_selects_as_its_original_tool(node, case):
     register_instances(node, case, lambda _: 9)
     assert {url: served_by(node, url) for url in case.requests} == case.requests
     assert node.get("/v1/routes/conflicts") == []
-    assert all("takes effect when" in error["Error"] for error in node.get("/v1/routes/errors"))
+    for error in node.get("/v1/routes/errors"):
+        assert "takes effect when" in error["Error"] or "without its prio" in error["Error"]
 
 
 def test_native_route_uses_all_instances(node):
