@@ -60,7 +60,8 @@ METADATA = {
 }
 BASES = {name: meta.get("api_path", meta["base_path"]) for name, meta in METADATA.items() if meta}
 PROTECTED = ("billing", "ledger")
-SHADOWED = ("invites", "links")
+SHADOWED = ("invites", "links")  # their routes wait for those of comments
+SERVED = [name for name in BASES if name not in SHADOWED]
 
 
 def guide_block(text):
@@ -264,13 +265,14 @@ def test_registrations_become_routes(platform):
         )
     }
     assert platform.routes() == expected
-    assert platform.api.get("/v1/routes/errors") == []
+    errors = platform.api.get("/v1/routes/errors")
+    assert sorted(error["Service"] for error in errors) == sorted(SHADOWED * 3)
     conflicts = {
-        group["Serves"]["Path"]: [r["Service"] for r in (group["Serves"], *group["Hidden"])]
+        (group["Serves"]["Path"], group["Serves"]["Service"], group["Hidden"][0]["Service"])
         for group in platform.api.get("/v1/routes/conflicts")
     }
     paths = ("/api/v1", "/api/v1/", "/api/v1/health")
-    assert conflicts == {path: ["comments", *SHADOWED] for path in paths}
+    assert conflicts == {(path, "comments", name) for path in paths for name in SHADOWED}
 
 
 def test_policy_and_pinned_routes_reach_the_generated_configuration(platform):
@@ -288,13 +290,13 @@ def test_policy_and_pinned_routes_reach_the_generated_configuration(platform):
         "ledger.base_path-health",
     }
     upstreams = {upstream["id"]: upstream for upstream in config["upstreams"]}
-    assert upstreams.keys() == BASES.keys()
+    assert upstreams.keys() == set(SERVED)
     for name, upstream in upstreams.items():
         assert sorted(node["host"] for node in upstream["nodes"]) == platform.addresses[:3]
         assert upstream["timeout"]["read"] == (120 if name == "reports" else 15)
 
 
-def test_routes_outlast_a_pod_and_the_leader_and_leave_with_the_last_pod(platform):
+def test_routes_outlast_a_pod_and_the_leader_and_the_last_pod(platform):
     routes = platform.routes()
     killed, *survivors = platform.addresses[:3]
     platform.servers.leader().kill()
@@ -308,6 +310,9 @@ def test_routes_outlast_a_pod_and_the_leader_and_leave_with_the_last_pod(platfor
     assert platform.routes() == routes  # the killed pod is critical, but still registered
     for name, port in platform.ports.items():
         platform.api.put(f"/v1/agent/service/deregister/{name}-{killed}-{port}")
+    assert platform.routes() == routes
+    for name in BASES:
+        platform.api.delete(f"/v1/routes/claims/{name}")
     assert platform.routes() == set()
 
 
@@ -357,9 +362,9 @@ def test_gateway_loses_no_request_while_pods_the_leader_and_a_sync_are_killed(ap
     def wait_nodes(addresses):
         def hosts():
             upstreams = apisix.objects("upstreams")
-            return [sorted(node["host"] for node in upstreams[name]["nodes"]) for name in BASES]
+            return [sorted(node["host"] for node in upstreams[name]["nodes"]) for name in SERVED]
 
-        until(f"the nodes {addresses}", lambda: hosts() == [addresses] * len(BASES))
+        until(f"the nodes {addresses}", lambda: hosts() == [addresses] * len(SERVED))
 
     with Traffic(apisix) as traffic:
         platform.servers.leader().kill()

@@ -56,8 +56,9 @@ SERVICES = [
     ),
     Instance("shop", {"shop": "/* host=shop.test,Shop.Example.org"}),
     Instance("shops", {"any": "/* host=*.shop.test"}),
+    Instance("find", {"now": "/find/now prio=6"}),  # a priority must be older than what it outranks
     Instance("carts", {"carts": "~/v[0-9]+/(carts|baskets)/[^/]+", "found": "~/find/.+ prio=5"}),
-    Instance("find", {"find": "/find/*", "now": "/find/now prio=6"}),
+    Instance("finder", {"find": "/find/*"}),
     Instance("site", SITE),
     Instance("vault", {"open": "/* host=open.test", "staff": "/* host=staff.test auth=required"}),
     Instance("canary", CANARY, says="canary-v1", more={"Tags": ["v1", "blue"]}),
@@ -300,7 +301,8 @@ class Step:
     name: str
     register: tuple[Instance, ...] = ()
     passes: tuple[str, ...] = ()  # ids of instances whose check does again
-    deregister: tuple[str, ...] = ()  # ids
+    pins: bool = False  # the routes of `register` are pinned, so they override other claims
+    deregister: tuple[str, ...] = ()  # ids; their services lose all routes
     then: tuple[Request, ...] = ()
 
 
@@ -347,6 +349,7 @@ STEPS = [
     Step(
         "a route comes",
         register=(Instance("new", {"x": "GET /v1/orders/latest prio=1"}),),
+        pins=True,
         then=(row("it takes over", "GET /v1/orders/latest", "new /v1/orders/latest"),),
     ),
     Step(
@@ -382,6 +385,7 @@ STEPS = [
     Step(
         "an expression made to take for ever",
         register=(Instance("for-ever", {"x": "~/" + "[a-z/]*" * 12 + "[A-Z] prio=9"}),),
+        pins=True,
         then=(row("others are served", "GET /files/" + "a" * 80, "files /" + "a" * 80),),
     ),
     Step(

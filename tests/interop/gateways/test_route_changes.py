@@ -67,6 +67,7 @@ def test_envoy_with_a_rejected_cluster_is_outdated_but_updated(
         assert switch(node, gateway, "green") == 0
         wait_state(node, "edge-1", "outdated")
         node.put("/v1/agent/service/deregister/tls")
+        node.delete("/v1/routes/claims/tls")
         wait_state(node, "edge-1", "current")
 
 

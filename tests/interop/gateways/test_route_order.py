@@ -50,9 +50,8 @@ def routes(module_server, module_backend, seed):
     node, rng = module_server(), random.Random(seed)
     for name in (f"s{number}" for number in range(ROUTES)):
         address = {"Address": "127.0.0.1", "Port": module_backend(name).port}
-        body = {"Name": name, **address, "Meta": {"route-x": random_route(rng)}}
-        response = node.request("PUT", "/v1/agent/service/register", body)
-        assert response.status == 200 and "X-Route-Errors" not in response.headers, body
+        node.put("/v1/agent/service/register", {"Name": name, **address})
+        node.put(f"/v1/routes/service/{name}/x", random_route(rng))  # no pinned route waits
     requests = [random_request(rng) for _ in range(REQUESTS)]
     return node, [(request, expected_result(node, request)) for request in requests]
 

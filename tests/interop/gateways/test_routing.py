@@ -83,10 +83,15 @@ def register(node, instance, ports):
 def apply_step(node, step, ports):
     for instance in step.register:
         register(node, instance, ports)
+        for name, line in instance.routes.items() if step.pins else ():
+            node.put(f"/v1/routes/service/{instance.service}/{name}", line)
     for service_id in step.passes:
         node.put(f"/v1/agent/check/pass/service:{service_id}")
     for service_id in step.deregister:
+        service = node.get(f"/v1/agent/service/{service_id}")["Service"]
         node.put(f"/v1/agent/service/deregister/{service_id}")
+        node.delete(f"/v1/kv/routes/{service}/?recurse")
+        node.delete(f"/v1/routes/claims/{service}")
 
 
 def is_expected(result, request):

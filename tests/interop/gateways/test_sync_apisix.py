@@ -149,6 +149,7 @@ def test_admin_api_v2(sync, apisix, backend):
     assert sync.once() == UNCHANGED
     wait_served(apisix, "/web/x", "web /web/x")
     sync.node.put("/v1/agent/service/deregister/web")
+    sync.node.delete("/v1/routes/claims/web")
     assert "6 deleted" in sync.once()
 
 
@@ -161,6 +162,7 @@ def test_changes_during_an_outage_are_applied(sync, apisix, backend, part):
     getattr(apisix, f"stop_{part}")()
     sync.publish("web", WEB, port)
     sync.node.put("/v1/agent/service/deregister/old")
+    sync.node.delete("/v1/routes/claims/old")
     wait_state(sync.node, "apisix", "refused")
     getattr(apisix, f"start_{part}")()
     wait_state(sync.node, "apisix", "current")
