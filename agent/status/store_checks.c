@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "api/gateways/claim_list.h"
+#include "api/gateways/claims/claim_list.h"
 #include "api/gateways/reports/gateway_record.h"
 #include "api/gateways/split_state.h"
 #include "api/kubernetes/sync_report.h"

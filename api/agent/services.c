@@ -7,7 +7,7 @@
 #include "api/endpoints/authorize_catalog.h"
 #include "api/endpoints/client_address.h"
 #include "api/endpoints/ownership.h"
-#include "api/gateways/handlers.h"
+#include "api/endpoints/route_warning.h"
 #include "base/net/host.h"
 
 /* ---- Registration ---- */
@@ -168,7 +168,7 @@ static void on_service_registered(struct api_req *r, int status, const struct re
         return;
     }
     if (succeeded) {
-        routes_warn_waiting(r, registration->command.service.name, result->index);
+        route_warning_set(r, registration->command.service.name, result->index);
     }
     if (succeeded && registration->replaced.len > 0) {
         identity_log_replacement(&registration->command.service, registration->replaced);

@@ -3,7 +3,7 @@
 #include "api/endpoints/authorize_catalog.h"
 #include "api/endpoints/handlers.h"
 #include "api/endpoints/ownership.h"
-#include "api/gateways/handlers.h"
+#include "api/endpoints/route_warning.h"
 #include "base/log/log.h"
 #include "registry/machine/write_scope.h"
 
@@ -87,7 +87,7 @@ static void on_catalog_registered(struct api_req *r, int status, const struct re
 {
     const struct slice *service = r->user;
     if (status == 0 && result->status == 0 && service->len > 0) {
-        routes_warn_waiting(r, *service, result->index);
+        route_warning_set(r, *service, result->index);
     }
     handler_on_true(r, status, result);
 }

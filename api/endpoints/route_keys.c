@@ -1,7 +1,7 @@
 /* A pinned route is compared with the routes that are served now. Later claims yield to it. */
 #include "api/endpoints/route_keys.h"
 
-#include "api/gateways/claim_list.h"
+#include "api/gateways/claims/claim_list.h"
 #include "registry/kv/reserved_keys.h"
 #include "registry/routes/route_overlap.h"
 #include "registry/routes/route_publish.h"

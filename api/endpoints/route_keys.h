@@ -1,6 +1,6 @@
 /* Authorizes the writes of the keys "routes/SERVICE/...", which hold pinned routes, splits and
  * previews. Besides the permission for the key, they need service:write for SERVICE, and for each
- * service whose claim a pinned route overrides (api/gateways/route_owner.h). */
+ * service whose claim a pinned route overrides (api/gateways/claims/route_owner.h). */
 #ifndef API_ENDPOINTS_ROUTE_KEYS_H_
 #define API_ENDPOINTS_ROUTE_KEYS_H_
 

@@ -23,9 +23,6 @@ void routes_conflicts_find(struct api_req *r, struct api_resource *res);
 void routes_conflicts_render(struct api_req *r, struct buf *out);
 /* DELETE routes/claims/ */
 void routes_claims_delete(struct api_req *r);
-/* Sets X-Route-Errors if the registration at @index has changed the routes of @service, and one of
- * them waits. Call it outside a read transaction. */
-void routes_warn_waiting(struct api_req *r, struct slice service, uint64_t index);
 /* GET routes/gateways, PUT routes/gateways/ */
 void routes_gateways_find(struct api_req *r, struct api_resource *res);
 void routes_gateways_render(struct api_req *r, struct buf *out);

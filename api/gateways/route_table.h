@@ -6,7 +6,7 @@
 #ifndef API_GATEWAYS_ROUTE_TABLE_H_
 #define API_GATEWAYS_ROUTE_TABLE_H_
 
-#include "api/gateways/claim_list.h"
+#include "api/gateways/claims/claim_list.h"
 #include "api/gateways/route_match.h"
 #include "api/gateways/route_swap.h"
 

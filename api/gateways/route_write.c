@@ -6,7 +6,9 @@
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h" /* a route is stored as a key */
 #include "api/gateways/handlers.h"
+#include "registry/feature.h"
 #include "registry/routes/route_check.h"
+#include "registry/routes/route_claim.h"
 #include "registry/routes/route_publish.h"
 
 /* ---- PUT, DELETE ---- */
@@ -59,5 +61,23 @@ void routes_service_delete(struct api_req *r)
 {
     if (to_key(r)) {
         kv_delete(r);
+    }
+}
+
+void routes_claims_delete(struct api_req *r)
+{
+    if (!api_allowed(r, ACL_SERVICE, r->tail, ACL_WRITE)) {
+        return;
+    }
+    if (r->tail.len > REG_NAME_MAX) {
+        api_reply_error(r, 400, "Invalid service name: it has more than %d bytes", REG_NAME_MAX);
+    } else if (reg_feature_version(r->server->store) < FEATURE_ROUTE_CLAIMS) {
+        api_reply_error(r, 409,
+                        "Routes have no claims until the upgrade is finalized. Run `rollcall "
+                        "operator upgrade status`");
+    } else {
+        struct buf *command = api_buf(r);
+        reg_command_unclaim(command, &(struct reg_unclaim){.service = r->tail});
+        api_propose(r, command, handler_on_true);
     }
 }

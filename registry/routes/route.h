@@ -6,7 +6,7 @@
  * anything beyond ASCII.
  *
  * Of two routes that both match a request the first by reg_route_rank() serves it, unless the
- * claim of another service prevents that (api/gateways/route_owner.h). */
+ * claim of another service prevents that (api/gateways/claims/route_owner.h). */
 #ifndef REGISTRY_ROUTE_H_
 #define REGISTRY_ROUTE_H_
 

@@ -3,7 +3,7 @@
  * A claim has three parts: the route's requests, its protection and its priority. Each part keeps
  * its index while any route of the service has it, whatever that route's ID. The routes of a
  * service without instances are retained for 72 hours of the log clock. Snapshots contain the
- * indexes, but no retained routes. api/gateways/route_owner.h decides between the claims.
+ * indexes, but no retained routes. api/gateways/claims/route_owner.h decides between the claims.
  *
  * Only registry/ may use the functions that take the store or a merge. */
 #ifndef REGISTRY_ROUTES_ROUTE_CLAIM_H_

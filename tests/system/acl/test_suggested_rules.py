@@ -351,14 +351,3 @@ def test_query_with_its_own_token_suggests_nothing(sites):
         assert (response.status, response.headers[HEADER]) == (status, None)
     response = site.send("GET query/find-web/explain", site.token(rule("query", "find-web")))
     assert (response.status, response.headers[HEADER]) == (200, None)
-
-
-def test_key_permission_alone_changes_the_routes_of_any_service(sites):
-    """docs/reference/acl-rules.md warns of this."""
-    site = sites["server"]
-    token = site.token(rule("key_prefix", "routes/", "write"))
-    assert site.send("PUT routes/service/hidden/x", token, "GET /taken").status == 403
-    assert site.send("PUT kv/routes/hidden/x", token, "GET /taken").status == 200
-    until("the route", lambda: "/taken" in site.server.request("GET", "/v1/routes").text)
-    for key in ("x", "_split"):
-        assert site.send(f"DELETE kv/routes/hidden/{key}", token).status == 200

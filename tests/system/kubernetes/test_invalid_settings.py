@@ -416,6 +416,7 @@ def test_random_mistakes_never_lose_a_pod(server, api, seed):
     api.annotate("web", VALID)
     once(node, api)
     valid = api.objects["services"]["web"]["metadata"]["annotations"]
+    had_pods = bool(routes(node, "orders"))
     for number in range(25):
         for name, value in generator.sample(INVALID, 3):
             api.annotate("web", {name: generator.choice([value, valid.get(name)])})
@@ -425,4 +426,5 @@ def test_random_mistakes_never_lose_a_pod(server, api, seed):
         passing = node.get("/v1/health/service/orders?passing")
         found = {(entry["Service"]["Address"], entry["Service"]["Port"]) for entry in passing}
         assert found == {(address, 9090) for address in pods.values()}
-        assert len(routes(node, "orders")) == (4 if pods else 0)
+        had_pods = had_pods or bool(pods)  # the routes outlive the pods
+        assert len(routes(node, "orders")) == (4 if had_pods else 0)

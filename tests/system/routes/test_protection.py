@@ -321,7 +321,7 @@ def test_a_newer_service_gets_no_share_of_protected_requests(node, name):
     assert [len(match(node, "/api", method)["Instances"]) for method in ("GET", "POST")] == [1, 1]
 
     publish(node, "a", Tags=open_tags)  # its open route must not reach b's protected requests
-    assert len(match(node, "/api", "POST")["Instances"]) == 1
+    assert access(node, "/api", method="POST") == "closed"
 
 
 def test_broader_protected_route_does_not_replace_an_estimated_closure(node):

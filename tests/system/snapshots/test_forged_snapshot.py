@@ -29,6 +29,7 @@ x/list/tokens x/dns?name=web.service.consul x/dns?name=1.0.0.127.in-addr.arpa&ty
 """.split()  # noqa: SIM905
 ROUTES_TABLE = 26  # T_ROUTES
 # The size of each field of a route record. 0 stands for a text with a length prefix.
+HAS_CLAIM, CLAIM_SIZE = 0x80, 25
 ROUTE_FIELDS = {
     **{"version": 1, "service": 0, "id": 0, "kind": 14, "path": 0, "strip": 0, "rewrite": 0},
     **{"subset": 0, "hosts": 0, "scopes": 0, "labels": 0, "plugins": 0, "source_and_indexes": 29},
@@ -227,6 +228,12 @@ def test_service_name_that_fills_a_key_is_not_counted_during_a_lazy_delete(serve
 def split_route(record):
     """Split a record of reg_route_encode() into its fields. Texts lose their length prefix."""
     fields, at = {}, 0
+    kind = 1
+    for _ in ("service", "id"):
+        kind += 4 + struct.unpack_from("<I", record, kind)[0]
+    if record[kind + 4] & HAS_CLAIM:  # the claim follows the scheme, and is omitted
+        scheme = bytes([record[kind + 4] & ~HAS_CLAIM])
+        record = record[: kind + 4] + scheme + record[kind + 5 + CLAIM_SIZE :]
     for name, size in ROUTE_FIELDS.items():
         start = at if size else at + 4
         at = start + (size or struct.unpack_from("<I", record, at)[0])

@@ -525,8 +525,8 @@ scenario.step('services that end leave the catalog and take their routes along',
   await until('the catalog is empty but for the registry itself', async () => Object.keys(
     await client.catalog.service.list()).join() === 'consul', 10);
   await until('the gateway has no route', () => gateway.routes().length === 0, 5);
-  await until('nor has Envoy', async () => !envoy
-    || (await request(envoy.port, 'POST', LOGIN.path)).status === 404, 5);
+  await until('Envoy has no instance', async () => !envoy
+    || (await request(envoy.port, 'POST', LOGIN.path)).status === 503, 5);
   assert.deepEqual(await Promise.all(ending.map((host) => host.ended)), [0, 0, 0, 0, 0]);
   assert.equal((await request(gateway.port, 'POST', LOGIN.path)).status, 404);
   assert.equal((await dig(server, 'auth_service.service.consul', 'A')).rcode, 'NXDOMAIN');

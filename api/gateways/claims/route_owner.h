@@ -2,8 +2,8 @@
  *
  * docs/concepts/routes.md states the rules, under "Route ownership". The decision changes the
  * routes themselves, so every list and format follows it without knowing of claims. */
-#ifndef API_GATEWAYS_ROUTE_OWNER_H_
-#define API_GATEWAYS_ROUTE_OWNER_H_
+#ifndef API_GATEWAYS_CLAIMS_ROUTE_OWNER_H_
+#define API_GATEWAYS_CLAIMS_ROUTE_OWNER_H_
 
 #include "registry/routes/route.h"
 

@@ -1,10 +1,10 @@
 /* The stored routes after the decision between their claims (route_owner.h).
  *
  * A list has the routes of all services, whatever the reader's permissions. */
-#ifndef API_GATEWAYS_CLAIM_LIST_H_
-#define API_GATEWAYS_CLAIM_LIST_H_
+#ifndef API_GATEWAYS_CLAIMS_CLAIM_LIST_H_
+#define API_GATEWAYS_CLAIMS_CLAIM_LIST_H_
 
-#include "api/gateways/route_owner.h"
+#include "api/gateways/claims/route_owner.h"
 #include "registry/acl.h"
 
 struct claim_list {

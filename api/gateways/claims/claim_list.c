@@ -1,5 +1,5 @@
 /* The records are copied first and decoded afterwards, when the buffer no longer moves. */
-#include "api/gateways/claim_list.h"
+#include "api/gateways/claims/claim_list.h"
 
 #include <stdlib.h>
 #include <sys/param.h>

@@ -3,8 +3,10 @@
  *
  * Two routes can overlap only if the literal prefix of one starts with that of the other. An index
  * that is sorted by host and prefix finds those pairs: the longer prefixes follow an entry, and
- * each entry links to the last earlier one that is a prefix of it. */
-#include "api/gateways/route_owner.h"
+ * each entry links to the last earlier one that is a prefix of it. Templates can
+ * share a short prefix, so each entry also has a digest of its literal segments. Most routes can
+ * only affect equally specific ones, so each route also has entries that include its rank. */
+#include "api/gateways/claims/route_owner.h"
 
 #include <stdlib.h>
 
@@ -21,7 +23,9 @@ enum { GROUP_EVERY_ROUTE, GROUP_ANY_HOST };
 
 struct owner_entry {
     uint64_t group;
+    uint64_t rank; /* 1 + the rank of its path, or 0 for the search among all ranks */
     struct slice prefix;
+    uint64_t digest, known; /* the hashes of some segments, and the mask of the literal ones */
     unsigned route;
     unsigned parent; /* 1 + the position of the entry, or 0 */
 };
@@ -152,12 +156,34 @@ static int owner_entry_compare(const void *a, const void *b)
 {
     const struct owner_entry *x = a;
     const struct owner_entry *y = b;
-    return x->group != y->group ? (x->group < y->group ? -1 : 1) : slice_cmp(x->prefix, y->prefix);
+    if (x->group != y->group || x->rank != y->rank) {
+        return (x->group != y->group ? x->group < y->group : x->rank < y->rank) ? -1 : 1;
+    }
+    return slice_cmp(x->prefix, y->prefix);
 }
 
 static bool owner_entry_starts(const struct owner_entry *entry, const struct owner_entry *start)
 {
-    return entry->group == start->group && slice_starts(entry->prefix, start->prefix);
+    return entry->group == start->group && entry->rank == start->rank &&
+           slice_starts(entry->prefix, start->prefix);
+}
+
+/* Sets the digest of @entry from the complete segments of @route that have no parameter. */
+static void owner_set_digest(struct owner_entry *entry, const struct reg_route *route)
+{
+    enum { SEGMENT_BITS = 12, SEGMENT_MASK = (1 << SEGMENT_BITS) - 1 };
+    const bool has_end = route->match == ROUTE_EXACT || route->match == ROUTE_TEMPLATE;
+    const struct slice path = has_end ? route->path : entry->prefix;
+    for (size_t start = 1, end = 1, shift = 0; end <= path.len && shift < 64; end++) {
+        if (end < path.len ? path.p[end] == '/' : has_end) {
+            const struct slice segment = slice_of(path.p + start, end - start);
+            const uint64_t mask = memchr(segment.p, '{', segment.len) == NULL ? SEGMENT_MASK : 0;
+            entry->digest |= (hash64_mix(hash64(0, segment)) & mask) << shift;
+            entry->known |= mask << shift;
+            shift += SEGMENT_BITS;
+            start = end + 1;
+        }
+    }
 }
 
 /* Calls @visit with an entry of the route @i for the group @first, and then for each of its hosts,
@@ -165,11 +191,16 @@ static bool owner_entry_starts(const struct owner_entry *entry, const struct own
 static void owner_each_group(struct owner_decision *d,
                              unsigned i,
                              uint64_t first,
+                             bool by_rank,
                              void (*visit)(struct owner_decision *, struct owner_entry))
 {
     const struct reg_route *route = &d->routes[i];
-    struct owner_entry entry = {first, route_literal_prefix(route), i, 0};
+    struct owner_entry entry = {.group = first,
+                                .rank = by_rank ? 1 + (owner_rank(route, 0) >> 1) : 0,
+                                .prefix = route_literal_prefix(route),
+                                .route = i};
     struct slice host;
+    owner_set_digest(&entry, route);
     visit(d, entry);
     for (struct rd it = reg_list_iter(route->hosts);
          !owner_has_any_host(route) && reg_list_next(&it, &host);) {
@@ -200,32 +231,57 @@ static void owner_index_link(struct owner_decision *d)
     }
 }
 
-static void owner_index_search(struct owner_decision *d, struct owner_entry key)
+/* Returns the first position whose entry does not precede @key, or with @is_end, the first one
+ * after the entries that start with it. */
+static size_t owner_index_bound(const struct owner_decision *d,
+                                const struct owner_entry *key,
+                                bool is_end)
 {
-    const struct owner_entry *entries = d->index.items;
     size_t low = 0;
     for (size_t high = d->index.len; low < high;) {
         const size_t middle = low + (high - low) / 2;
-        const bool is_before = owner_entry_compare(&entries[middle], &key) < 0;
+        const struct owner_entry *entry = &d->index.items[middle];
+        const bool is_before =
+            owner_entry_compare(entry, key) < 0 || (is_end && owner_entry_starts(entry, key));
         low = is_before ? middle + 1 : low;
         high = is_before ? high : middle;
     }
-    for (size_t i = low; i < d->index.len && owner_entry_starts(&entries[i], &key); i++) {
-        d->failed = d->failed || !vector_push(&d->found, &entries[i].route);
+    return low;
+}
+
+static void owner_index_search(struct owner_decision *d, struct owner_entry key)
+{
+    const struct owner_entry *entries = d->index.items;
+    const size_t first = owner_index_bound(d, &key, false);
+    const size_t end = owner_index_bound(d, &key, true);
+    for (size_t i = first; i < end; i++) {
+        if (((entries[i].digest ^ key.digest) & entries[i].known & key.known) == 0) {
+            d->failed = d->failed || !vector_push(&d->found, &entries[i].route);
+        }
     }
-    for (size_t i = low; i > 0; i = entries[i - 1].parent) {
-        if (owner_entry_starts(&key, &entries[i - 1])) {
+    size_t i = first;
+    while (i > 0 && !owner_entry_starts(&key, &entries[i - 1])) {
+        i = entries[i - 1].parent;
+    }
+    for (; i > 0; i = entries[i - 1].parent) {
+        if (((entries[i - 1].digest ^ key.digest) & entries[i - 1].known & key.known) == 0) {
             d->failed = d->failed || !vector_push(&d->found, &entries[i - 1].route);
         }
     }
 }
 
-/* Sets d->found to the routes that may overlap with the route @i. */
-static void owner_find_neighbors(struct owner_decision *d, unsigned i)
+/* Sets d->found to the routes that may overlap with the route @i: those of its rank, or with
+ * @in_all_ranks, also the others. */
+static void owner_find_neighbors(struct owner_decision *d, unsigned i, bool in_all_ranks)
 {
-    const bool has_any_host = owner_has_any_host(&d->routes[i]);
+    const uint64_t group = owner_has_any_host(&d->routes[i]) ? GROUP_EVERY_ROUTE : GROUP_ANY_HOST;
     d->found.len = 0;
-    owner_each_group(d, i, has_any_host ? GROUP_EVERY_ROUTE : GROUP_ANY_HOST, owner_index_search);
+    if (!in_all_ranks || owner_is_catch_all(&d->routes[i])) {
+        owner_each_group(d, i, group, true, owner_index_search);
+    }
+    if (in_all_ranks) {
+        owner_each_group(d, i, group, false, owner_index_search);
+    }
 }
 
 /* ---- the decision ---- */
@@ -279,12 +335,13 @@ static bool owner_excludes(const struct owner_decision *d, unsigned i, unsigned 
 
 static void owner_exclude_others(struct owner_decision *d, unsigned i)
 {
-    owner_find_neighbors(d, i);
+    const struct reg_route *owner = &d->routes[i];
+    owner_find_neighbors(d, i, route_strictness(owner) > 0 && !owner_is_catch_all(owner));
     owner_yield(d, i);
     for (size_t k = 0; owner_is_served(d, i) && k < d->found.len; k++) {
         const unsigned at = d->found.items[k];
         if (owner_is_served(d, at) && !owner_is_pin(&d->routes[at]) &&
-            owner_routes_compete(&d->routes[i], &d->routes[at]) && owner_excludes(d, i, at)) {
+            owner_routes_compete(owner, &d->routes[at]) && owner_excludes(d, i, at)) {
             owner_set_state(d, at, CLAIM_WAITING, i);
         }
     }
@@ -299,7 +356,7 @@ static void owner_check_priority(struct owner_decision *d, unsigned i)
     if (route->priority <= 0 || owner_is_pin(route)) {
         return;
     }
-    owner_find_neighbors(d, i);
+    owner_find_neighbors(d, i, true);
     for (size_t k = 0; k < d->found.len; k++) {
         const struct reg_route *owner = &d->routes[d->found.items[k]];
         const bool is_settled = owner_is_pin(owner) || owner->claim.since[CLAIM_PRIORITY] <= since;
@@ -323,7 +380,7 @@ static void owner_check_demotion(struct owner_decision *d, unsigned i)
     if (d->verdicts[i].state != CLAIM_DEMOTED || route_strictness(route) == 0) {
         return;
     }
-    owner_find_neighbors(d, i);
+    owner_find_neighbors(d, i, true);
     for (size_t k = 0; k < d->found.len; k++) {
         const unsigned at = d->found.items[k];
         const struct reg_route *other = &d->routes[at];
@@ -378,8 +435,13 @@ bool route_owners_decide(struct reg_route *routes, unsigned n, struct claim_verd
     struct owner_decision d = {.routes = routes, .verdicts = verdicts};
     for (unsigned i = 0; i < n; i++) {
         verdicts[i] = (struct claim_verdict){.priority = routes[i].priority};
-        if (!routes[i].disabled) {
-            owner_each_group(&d, i, GROUP_EVERY_ROUTE, owner_index_add);
+        if (routes[i].disabled) {
+            continue;
+        }
+        owner_each_group(&d, i, GROUP_EVERY_ROUTE, true, owner_index_add);
+        /* An ordinary catch-all overlaps with everything, but competes only with its like. */
+        if (!owner_is_catch_all(&routes[i]) || routes[i].priority > 0 || routes[i].pool.len > 0) {
+            owner_each_group(&d, i, GROUP_EVERY_ROUTE, false, owner_index_add);
         }
     }
     if (d.index.len > 0) {

@@ -1,27 +1,7 @@
-/* DELETE /v1/routes/claims/SERVICE, and the warning about a registration whose route waits. */
-#include "api/endpoints/common.h"
-#include "api/gateways/claim_list.h"
-#include "api/gateways/handlers.h"
-#include "registry/feature.h"
-#include "registry/routes/route_claim.h"
+/* The decision is repeated only if the registration has changed the routes of its service. */
+#include "api/endpoints/route_warning.h"
 
-void routes_claims_delete(struct api_req *r)
-{
-    if (!api_allowed(r, ACL_SERVICE, r->tail, ACL_WRITE)) {
-        return;
-    }
-    if (r->tail.len > REG_NAME_MAX) {
-        api_reply_error(r, 400, "Invalid service name: it has more than %d bytes", REG_NAME_MAX);
-    } else if (reg_feature_version(r->server->store) < FEATURE_ROUTE_CLAIMS) {
-        api_reply_error(r, 409,
-                        "Routes have no claims until the upgrade is finalized. Run `rollcall "
-                        "operator upgrade status`");
-    } else {
-        struct buf *command = api_buf(r);
-        reg_command_unclaim(command, &(struct reg_unclaim){.service = r->tail});
-        api_propose(r, command, handler_on_true);
-    }
-}
+#include "api/gateways/claims/claim_list.h"
 
 /* Returns true if a route of @service has changed at @index or later. */
 static bool claims_have_changed(struct reg_reader *reader, struct slice service, uint64_t index)
@@ -37,7 +17,7 @@ static bool claims_have_changed(struct reg_reader *reader, struct slice service,
     return has_changed;
 }
 
-void routes_warn_waiting(struct api_req *r, struct slice service, uint64_t index)
+void route_warning_set(struct api_req *r, struct slice service, uint64_t index)
 {
     struct claim_list claims = {.n = 0};
     struct buf first = BUF_INIT;
