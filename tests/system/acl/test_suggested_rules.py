@@ -10,7 +10,7 @@ import uuid
 
 import pytest
 
-from tests.support.harness import MANAGEMENT_TOKEN, client_options, until
+from tests.support.harness import MANAGEMENT_TOKEN, client_options
 from tests.system.acl.acl_feed import Feed
 from tests.system.datacenters.federation import secondary, settings, wait_federated, wait_known
 

@@ -28,8 +28,8 @@ x/explain?service=web x/search?q=web x/list/instances x/list/nodes x/list/sessio
 x/list/tokens x/dns?name=web.service.consul x/dns?name=1.0.0.127.in-addr.arpa&type=PTR
 """.split()  # noqa: SIM905
 ROUTES_TABLE = 26  # T_ROUTES
-# The size of each field of a route record. 0 stands for a text with a length prefix.
 HAS_CLAIM, CLAIM_SIZE = 0x80, 25
+# The size of each field of a route record. 0 stands for a text with a length prefix.
 ROUTE_FIELDS = {
     **{"version": 1, "service": 0, "id": 0, "kind": 14, "path": 0, "strip": 0, "rewrite": 0},
     **{"subset": 0, "hosts": 0, "scopes": 0, "labels": 0, "plugins": 0, "source_and_indexes": 29},
