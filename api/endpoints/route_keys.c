@@ -14,7 +14,7 @@ struct pin_check {
     bool imports;
     struct slice service;
     struct claim_list claims; /* it is read for the first route */
-    bool is_denied;
+    bool has_claims, is_denied;
     struct buf *denied;
 };
 
@@ -25,7 +25,8 @@ static void pin_check_route(void *arg, const struct reg_route *parsed)
     struct reg_route pin = *parsed;
     uint64_t since = UINT64_MAX;
     pin.service = check->service;
-    if (claims->routes == NULL && !check->is_denied) {
+    if (!check->has_claims) {
+        check->has_claims = true;
         check->is_denied = !claim_list_read(&check->claims, check->reader, check->imports);
     }
     for (unsigned i = 0; i < claims->n; i++) {

@@ -39,7 +39,7 @@ void route_warning_set(struct api_req *r, struct slice service, uint64_t index)
         struct buf *header = api_buf(r);
         buf_printf(header, "%u (", count);
         for (size_t i = 0; i < first.len; i++) { /* a service name can have any character */
-            buf_add_char(header, first.p[i] < ' ' || first.p[i] > '~' ? '?' : first.p[i]);
+            buf_add_char(header, (char)(first.p[i] < ' ' || first.p[i] > '~' ? '?' : first.p[i]));
         }
         buf_add_char(header, ')');
         api_set_header(r, "X-Route-Errors", buf_slice(header));

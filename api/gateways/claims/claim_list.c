@@ -78,7 +78,7 @@ void claim_list_describe(struct buf *text,
     if (rival->source == ROUTE_KV) {
         buf_printf(text, "To move them, its owner runs `rollcall kv delete routes/");
         for (size_t k = 0; k < name.len; k++) {
-            buf_add_char(text, is_visible ? slice_lower(name.p[k]) : name.p[k]);
+            buf_add_char(text, (char)(is_visible ? slice_lower(name.p[k]) : name.p[k]));
         }
         buf_printf(text, "/%.*s`", SLICE_ARGS(is_visible ? rival->id : SLICE_LIT("ID")));
     } else {

@@ -10,7 +10,7 @@
 
 #include <stdlib.h>
 
-#include "api/gateways/rules/overlap.h"
+#include "registry/routes/route_strictness.h"
 #include "api/gateways/rules/peers.h"
 #include "base/hash.h"
 #include "base/vector.h"

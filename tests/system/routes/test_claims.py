@@ -75,7 +75,10 @@ def test_a_waiting_route_is_reported_and_exposes_nothing(server):
     assert node.get("/v1/routes/match?path=/orders/7")["Route"]["Closed"]
     (conflict,) = node.get("/v1/routes/conflicts")
     assert (conflict["Serves"]["Service"], conflict["Hidden"][0]["Enabled"]) == ("orders", False)
-    assert "orders has an older claim" in wait_problem(node, "route_waiting", Subject="billing")["Cause"]
+    assert (
+        "orders has an older claim"
+        in wait_problem(node, "route_waiting", Subject="billing")["Cause"]
+    )
 
     index = node.get("/v1/routes?since=0")["Index"]
     node.output("routes", "unclaim", "orders")

@@ -12,8 +12,8 @@ import pytest
 
 from tests.support.harness import MANAGEMENT_TOKEN, freeze, until
 from tests.support.pki import Pki
-from tests.system.routes.sample_services import retire
 from tests.system.routes.fake_apisix import FakeApisix, error
+from tests.system.routes.sample_services import retire
 from tests.system.routes.syncer import Syncer
 from tests.system.routes.watcher import wait_state
 
