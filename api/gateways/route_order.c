@@ -3,7 +3,6 @@
  * restrict access, so a route with plugins precedes an otherwise equally strict one without. */
 #include "api/gateways/route_order.h"
 
-#include <limits.h>
 #include <stdlib.h>
 
 #include "registry/routes/route_strictness.h"
@@ -81,12 +80,9 @@ bool route_order_sort(const struct reg_route *routes, unsigned n, unsigned *orde
     }
     for (unsigned i = 0, service = 0; i < n; i++) {
         const struct reg_route *route = &routes[i];
-        /* A route from a base path yields to an equal route that was written on purpose. */
-        const uint64_t rank = reg_route_rank(route) << 1 | (route->source == ROUTE_BASE_PATH);
         service += i > 0 && !slice_ieq(routes[i - 1].service, route->service);
         const unsigned strictness = route_strictness(route) << 1 | (route->plugins.len > 0);
-        keys[i] =
-            (struct sort_key){rank << CHAR_BIT | route_hosts_rank(route), service, strictness, i};
+        keys[i] = (struct sort_key){route_order_rank(route), service, strictness, i};
     }
     qsort(keys, n, sizeof *keys, sort_key_compare);
     for (unsigned i = 1; i < n; i++) {

@@ -21,6 +21,7 @@ static const char *const features[] = {
     "Releases of held routes that no gateway's report can overwrite",
     "Addresses with a scheme or a port that are returned as registered",
     "Instances that stop passing after their process is killed",
+    "Protection of routes that covers strip, rewrite, fallback instances and discovery",
     "Routes that another service cannot take, and that outlive their last instance",
 };
 

@@ -11,6 +11,7 @@
 #include "registry/core/index.h"
 #include "registry/gc/expiring_rows.h"
 #include "registry/routes/route_merge_private.h"
+#include "registry/routes/route_overlap.h"
 #include "registry/routes/routes_private.h"
 
 #define CLAIM_RETENTION_NS ((int64_t)72 * 3600 * 1000000000)
@@ -30,19 +31,6 @@ COMMAND_CODEC(reg_unclaim,
               BYTES(service),
               CHECK(m->service.len > 0 && m->service.len <= REG_NAME_MAX));
 
-struct slice route_claim_gateway(const struct reg_route *route)
-{
-    struct slice name;
-    struct slice value;
-    for (struct rd it = reg_list_iter(route->labels);
-         reg_list_next(&it, &name) && reg_list_next(&it, &value);) {
-        if (slice_is(name, "gateway")) {
-            return value;
-        }
-    }
-    return slice_of(NULL, 0);
-}
-
 /* Returns the hash that identifies @part of @route, or 0 if the route lacks that part. Pinning a
  * route changes its priority over other services. */
 static uint64_t claim_part_hash(const struct reg_route *route, enum claim_part part)
@@ -54,7 +42,7 @@ static uint64_t claim_part_hash(const struct reg_route *route, enum claim_part p
         return 0;
     }
     uint64_t hash = hash64(hash64(0, route->path), route->hosts.raw);
-    hash = hash64_mix(hash64(hash, route_claim_gateway(route)) + route->methods);
+    hash = hash64_mix(hash64(hash, route_gateway_label(route)) + route->methods);
     hash =
         hash64_mix(hash + ((uint64_t)route->match << 16 | (uint64_t)route->disabled << 8 | part));
     if (part == CLAIM_PRIORITY) {

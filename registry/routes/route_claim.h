@@ -28,9 +28,6 @@ void reg_command_unclaim(struct buf *out, const struct reg_unclaim *message);
 int reg_unclaim_decode(struct slice in, struct reg_unclaim *message);
 void apply_unclaim(struct reg *r, const struct reg_unclaim *command, struct reg_result *out);
 
-/* Returns the name in the label `gateway`, or an empty slice if @route is for all gateways. */
-struct slice route_claim_gateway(const struct reg_route *route);
-
 /* The routes from before a restore, which clears their table. */
 struct previous_routes {
     struct buf records;      /* by service, each written with buf_put_bytes() */

@@ -13,17 +13,11 @@ static bool guard_is_stricter(struct reg_route a, struct reg_route b)
     return route_is_stricter(&a, &b);
 }
 
-static struct slice guard_gateway(const struct reg_route *route)
-{
-    struct slice name = {NULL, 0};
-    return reg_map_get(route->labels, "gateway", &name) ? name : slice_of(NULL, 0);
-}
-
 bool guard_accompanies(const struct reg_route *a, const struct reg_route *b)
 {
-    const struct slice gateway = guard_gateway(a);
+    const struct slice gateway = route_gateway_label(a);
     return !a->disabled && (!reg_route_is_import(a) || reg_route_is_import(b)) &&
-           (gateway.len == 0 || slice_eq(gateway, guard_gateway(b)));
+           (gateway.len == 0 || slice_eq(gateway, route_gateway_label(b)));
 }
 
 bool guard_is_promoted(const struct reg_route *route, const struct reg_route *broad)
@@ -85,8 +79,9 @@ bool guard_overlaps(const struct reg_route *a, const struct reg_route *b)
     if (!routes_overlap(a, b) || guard_group_excludes(a, b) || guard_group_excludes(b, a)) {
         return false;
     }
-    const struct slice gateway = guard_gateway(a);
-    return gateway.len == 0 || guard_gateway(b).len == 0 || slice_eq(gateway, guard_gateway(b));
+    const struct slice gateway = route_gateway_label(a);
+    return gateway.len == 0 || route_gateway_label(b).len == 0 ||
+           slice_eq(gateway, route_gateway_label(b));
 }
 
 /* Sets the path of @out to that of @template, with each parameter replaced by the whole segment

@@ -4,6 +4,12 @@
 
 enum { HOST_LENGTH_MAX = 253 };
 
+struct slice route_gateway_label(const struct reg_route *route)
+{
+    struct slice name = {NULL, 0};
+    return reg_map_get(route->labels, "gateway", &name) ? name : slice_of(NULL, 0);
+}
+
 struct slice route_literal_prefix(const struct reg_route *route)
 {
     if (route->match == ROUTE_EXACT || route->match == ROUTE_PREFIX) {

@@ -6,6 +6,8 @@
 
 #include "registry/routes/route.h"
 
+/* Returns the name in the label `gateway`, or an empty slice if @route is for all gateways. */
+struct slice route_gateway_label(const struct reg_route *route);
 /* Returns the literal text with which every path of @route starts. */
 struct slice route_literal_prefix(const struct reg_route *route);
 /* Returns the length of the text with which the literal prefixes of both routes start. */

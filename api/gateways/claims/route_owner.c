@@ -10,12 +10,12 @@
 
 #include <stdlib.h>
 
-#include "registry/routes/route_strictness.h"
 #include "api/gateways/rules/peers.h"
 #include "base/hash.h"
 #include "base/vector.h"
 #include "registry/routes/route_claim.h"
 #include "registry/routes/route_preview.h"
+#include "registry/routes/route_strictness.h"
 
 /* Each route is in GROUP_EVERY_ROUTE. It is also in the group of each of its hosts, or in
  * GROUP_ANY_HOST if it has a wildcard or no host. */
@@ -59,8 +59,8 @@ static bool owner_routes_compete(const struct reg_route *a, const struct reg_rou
     if (slice_ieq(a->service, b->service) || !routes_overlap(a, b)) {
         return false;
     }
-    const struct slice x = route_claim_gateway(a);
-    const struct slice y = route_claim_gateway(b);
+    const struct slice x = route_gateway_label(a);
+    const struct slice y = route_gateway_label(b);
     return x.len == 0 || y.len == 0 || slice_eq(x, y);
 }
 
