@@ -12,6 +12,8 @@ OWN_HOST = "next.test"  # a version can publish a route that sends this host to 
 TAGS = ("v1", "v2", "v3")
 PATHS = ("/*", "/api/*", "/api/admin/*", "/api/admin/keys", "/api/{id}/keys", "/docs/*", "/login")
 TARGETS = ("/x", "/api/x", "/api/admin/x", "/api/admin/keys", "/api/7/keys", "/docs/x", "/login")
+STRIPPED = "/files"  # some services have an open route that strips this prefix
+TARGETS += (f"{STRIPPED}/api/admin/keys", f"{STRIPPED}/login")
 REQUESTS = tuple((method, path) for method in ("GET", "POST") for path in TARGETS)
 RESTRICTIONS = ((), (), (), ("login",), ("login",), ("login", "a"), ("login", "b"))
 
@@ -53,6 +55,7 @@ class Version:
     host: str
     own_route: Route | None = None  # for OWN_HOST
     is_imported: bool = False  # the routes are Fabio's tags
+    strips: bool = False  # it also has the route for STRIPPED
 
     def tags(self):
         imports = [f"urlprefix-{route.path[:-1]}" for route in self.routes if self.is_imported]
@@ -64,12 +67,15 @@ class Version:
         lines = [route.line(self.host) for route in self.routes]
         prefix = "route" if self.is_named else "routes"
         meta = {f"{prefix}-r{chr(97 + i)}": line for i, line in enumerate(lines)}
+        if self.strips:
+            meta[f"{prefix}-files"] = f"{Route(STRIPPED + '/*').line(self.host)} strip={STRIPPED}"
         if self.own_route:
             meta[f"{prefix}-z{self.tag}"] = self.own_route.line(OWN_HOST)
         return {**meta, "routes-rev": str(self.revision)}
 
     def needs(self, method, path):
         """Return what a client needs for the request, or None if no route matches it."""
+        path = path.removeprefix(STRIPPED * self.strips)
         matching = [route for route in self.routes if route.matches(method, path)]
         return set(min(matching, key=Route.rank).needs) if matching else None
 
@@ -105,9 +111,9 @@ def random_versions(rng, subsets=False):
     routes = [Route("/*", rng.choice(RESTRICTIONS))]
     routes += [random_route(rng, path) for path in rng.sample(PATHS[1:], rng.randint(0, 3))]
     is_named, host, revises = rng.random() < 0.5, rng.choice(("", HOST)), rng.random() < 0.5
-    versions = {}
+    versions, strips = {}, rng.random() < 0.5
     for number, tag in enumerate(TAGS):
-        versions[tag] = Version(tag, tuple(routes), number * revises, is_named, host)
+        versions[tag] = Version(tag, tuple(routes), number * revises, is_named, host, strips=strips)
         routes = mutate(rng, [replace(route, subset="") for route in routes], tag, subsets)
         routes = [replace(r, subset=r.subset and TAGS[(number + 1) % 3]) for r in routes]
     return versions
@@ -115,7 +121,8 @@ def random_versions(rng, subsets=False):
 
 def random_versions_with_own_host(rng):
     """Return versions of which one has a route for OWN_HOST."""
-    versions, tag = random_versions(rng), rng.choice(TAGS)
+    versions = {tag: replace(each, strips=False) for tag, each in random_versions(rng).items()}
+    tag = rng.choice(TAGS)
     route = Route(rng.choice(("/*", "/*", "/api/*")), rng.choice(RESTRICTIONS), subset=tag)
     return versions | {tag: replace(versions[tag], own_route=route)}
 

@@ -18,6 +18,7 @@ from tests.system.routes.release_model import (
     PREVIEW_HOST,
     REQUESTS,
     SERVICE,
+    STRIPPED,
     TAGS,
     random_imported_versions,
     random_versions,
@@ -142,10 +143,11 @@ def check_operator_is_warned(fleet, event, before):
 
 
 def check_nothing_is_left(fleet, results):
-    """The only version with a share gets no further restrictions."""
+    """The only version with a share gets no further restrictions, except through strip."""
     tags = {tag for tag in fleet.state.tags.values() if not fleet.state.is_idle(tag)}
     for request, result in results[HOST].items():
-        if len(tags) == 1 and result.weights and not result.is_derived:
+        is_plain = not result.is_derived and not request[1].startswith(STRIPPED)
+        if len(tags) == 1 and result.weights and is_plain:
             assert result.needs == fleet.versions[min(tags)].needs(*request), request
 
 
