@@ -64,6 +64,11 @@ const char *render_options_parse(const struct api_req *r,
         return "Invalid value for ?listen or ?auth_by: quotes, '\\', '#' and line breaks are not "
                "allowed, nor are ';', '{', '}' and '$' for nginx";
     }
+    if (is_nginx && out->auth_by.len > 0 &&
+        memmem(out->auth_by.p, out->auth_by.len, "://", 3) != NULL) {
+        return "Invalid value for ?auth_by: must be the path of a password file, or HOST:PORT/PATH "
+               "without a scheme";
+    }
     if (api_param(r, "trusted_proxies", &out->trusted_proxies) &&
         !route_proxies_valid(out->trusted_proxies)) {
         return "Invalid value for ?trusted_proxies: must be none, or up to 256 different IP "

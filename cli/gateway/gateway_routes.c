@@ -213,6 +213,12 @@ bool gateway_routes_are_withheld(const struct gateway_routes *r)
     return json_object_size(r->selection.withheld) > 0;
 }
 
+bool gateway_routes_are_all_withheld(const struct gateway_routes *r)
+{
+    return gateway_routes_are_withheld(r) && json_array_size(r->previous) == 0 &&
+           !route_selection_has_new(&r->selection);
+}
+
 /* Returns a new copy of @routes without the members that the server ignores or assumes, or NULL.
  * A whole route has about 25 JSON values, and the server limits their number in a request. */
 static json_t *routes_shorten(const json_t *routes)

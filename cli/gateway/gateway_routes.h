@@ -43,6 +43,8 @@ int gateway_routes_select(struct gateway_routes *r, struct errmsg *e);
 bool gateway_routes_are_outdated(const struct gateway_routes *r);
 /* Returns true if a service keeps its previous routes. */
 bool gateway_routes_are_withheld(const struct gateway_routes *r);
+/* Returns true if the gateway has never had a route, and all new ones are withheld. */
+bool gateway_routes_are_all_withheld(const struct gateway_routes *r);
 /* Adds the withheld routes to @q, a POST /v1/routes/render/. Returns 0 or E_NOMEM. */
 int gateway_routes_encode(const struct gateway_routes *r, struct cli_request *q, struct errmsg *e);
 

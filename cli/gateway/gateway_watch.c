@@ -225,7 +225,9 @@ static void watch_repair(struct gateway_watch *w, struct route_feed *feed)
 static void watch_apply(struct gateway_watch *w, struct route_feed *feed, struct buf *text)
 {
     struct errmsg e = {.text = ""};
-    enum apply_result result = watch_write(w, text, &e);
+    /* A first file without routes could only override the gateway's other files. */
+    enum apply_result result =
+        gateway_routes_are_all_withheld(&feed->routes) ? APPLY_UNCHANGED : watch_write(w, text, &e);
     if (result == APPLY_PENDING) {
         if (route_feed_accept(feed, &e) != 0 && watch_note_error(w, &e)) {
             (void)cli_error("Error saving the list of routes: %s", e.text);

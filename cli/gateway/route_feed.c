@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/net/http_failover.h"
@@ -188,7 +189,8 @@ static void feed_report_progress(struct route_feed *feed, json_t *late)
 
 int route_feed_render(struct cli_request *q, const char *file, size_t *n_names, struct errmsg *e)
 {
-    cli_param_if(q, true, "allow_empty"); /* the inventory detects a replaced cluster */
+    /* A feed, which counts the names, has the inventory to detect a replaced cluster. */
+    cli_param_if(q, n_names != NULL || file == NULL || access(file, F_OK) != 0, "allow_empty");
     const int rc = cli_perform(q, e);
     if (rc != 0) {
         return rc;

@@ -62,12 +62,14 @@ static const char server_locations[] =
     "    }\n";
 
 /* Without auth_request_set, $rollcall_user would be the unverified name that the client has sent.
+ * An inherited cache would give one user's result to every client.
  * The caller adds proxy_pass, and closes the location. */
 static const char server_auth_request[] =
     "    auth_request /.rollcall-auth;\n"
     "    auth_request_set $rollcall_user $upstream_http_remote_user;\n"
     "    location = /.rollcall-auth {\n"
     "        internal;\n"
+    "        proxy_cache off;\n"
     "        if ($rollcall_auth != required) { return 204; }\n"
     "        proxy_pass_request_body off;\n"
     "        proxy_set_header Content-Length \"\";\n"

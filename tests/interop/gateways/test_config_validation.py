@@ -71,6 +71,13 @@ def test_rejected_service_does_not_stop_haproxy_updates(
     assert ":7777" in watcher.text() and "/tls" not in watcher.text()
 
 
+def test_new_gateway_gets_no_file_while_all_services_are_rejected(node, watch, tmp_path):
+    publish(node, "/good")
+    watch("all", "-check=! grep -q good {}", target="nginx")
+    wait_state(node, "all", "refused")
+    assert not (tmp_path / "all/routes.conf").exists()
+
+
 def test_haproxy_rejects_an_invalid_listen_option(node, watch, tmp_path):
     config = tmp_path / "haproxy.cfg"
     config.write_text(

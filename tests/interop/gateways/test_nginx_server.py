@@ -21,6 +21,14 @@ def gateway():
     return CarelessOperator(variant.program)
 
 
+def test_authentication_service_is_never_cached(server):
+    node = server()
+    path = "/v1/routes/render/nginx?allow_empty&listen=:80&auth_by="
+    location = node.request("GET", path + "127.0.0.1:9/auth").text.partition("location = ")[2]
+    assert "proxy_cache off;" in location.partition("\n    }")[0]
+    assert node.request("GET", path + "http://127.0.0.1:9/auth").status == 400
+
+
 @pytest.mark.parametrize(("flags", "status"), [("", 401), (" -auth-by=", 403)])
 def test_protected_routes_stay_closed(gateway, flags, status, server, tmp_path, monkeypatch):
     monkeypatch.setattr(gateway, "setup_flags", lambda: flags)

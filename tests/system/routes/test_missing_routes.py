@@ -123,7 +123,7 @@ def test_limited_token_follows_the_removal_of_all_routes(server, start):
 
 
 @pytest.mark.parametrize("ending", ["removal", "restore"])
-def test_new_cluster_gives_pollers_no_empty_configuration(server, ending):
+def test_new_cluster_gives_pollers_no_empty_configuration(server, ending, tmp_path):
     def statuses(query=""):
         names = ("apisix-json", "caddy", "envoy", "haproxy", "kong", "nginx", "traefik")
         return {node.request("GET", f"/v1/routes/render/{name}{query}").status for name in names}
@@ -140,6 +140,10 @@ def test_new_cluster_gives_pollers_no_empty_configuration(server, ending):
     assert statuses() == envoy_statuses("7-another") == {503}
     assert statuses("?allow_empty") == {200}
     assert "map " in node.output("routes", "render", "nginx")
+    existing = tmp_path / "routes.conf"
+    existing.write_text("previous")
+    assert node.cli("routes", "render", f"-out={existing}", "nginx").returncode == 1
+    assert existing.read_text() == "previous"
     if ending == "restore":
         node.request("PUT", "/v1/snapshot", node.request("GET", "/v1/snapshot").body)
     else:
