@@ -99,7 +99,7 @@ static void route_flags_unpack(struct rd *in, struct reg_route *r)
 
 static void route_scheme_pack(struct buf *b, const struct reg_route *r)
 {
-    bool has_claim = r->claim.is_retained;
+    bool has_claim = r->claim.is_retained || r->claim.is_waiting;
     for (unsigned i = 0; i < CLAIM_PARTS; i++) {
         has_claim = has_claim || r->claim.since[i] != 0;
     }
@@ -108,7 +108,7 @@ static void route_scheme_pack(struct buf *b, const struct reg_route *r)
         buf_put_u64(b, r->claim.since[i]);
     }
     if (has_claim) {
-        buf_put_u8(b, r->claim.is_retained);
+        buf_put_u8(b, (uint8_t)(r->claim.is_retained | r->claim.is_waiting << 1));
     }
 }
 
@@ -120,7 +120,9 @@ static void route_scheme_unpack(struct rd *in, struct reg_route *r)
     for (unsigned i = 0; i < CLAIM_PARTS; i++) {
         r->claim.since[i] = has_claim ? rd_u64(in) : 0;
     }
-    r->claim.is_retained = has_claim && rd_u8(in) != 0;
+    const uint8_t flags = has_claim ? rd_u8(in) : 0;
+    r->claim.is_retained = (flags & 1) != 0;
+    r->claim.is_waiting = (flags & 2) != 0;
 }
 
 static void route_source_pack(struct buf *b, const uint8_t *source)

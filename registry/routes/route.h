@@ -63,6 +63,7 @@ enum claim_part { CLAIM_REQUESTS, CLAIM_PROTECTION, CLAIM_PRIORITY, CLAIM_PARTS 
 struct route_claim {
     uint64_t since[CLAIM_PARTS]; /* indexes; 0 if the route lacks the part, or predates claims */
     bool is_retained;            /* the service has no instance left */
+    bool is_waiting;             /* for the claim of another service; never stored */
 };
 
 struct reg_route {

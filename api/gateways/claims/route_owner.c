@@ -298,22 +298,32 @@ static void owner_set_state(struct owner_decision *d, unsigned i, uint8_t state,
     d->verdicts[i].rival = rival;
 }
 
-/* Lets the route @i yield if it is retained and open, and another open route replaces it. The
- * route returns with its service, so a protected replacement would then lose its requests. */
+/* Lets the route @i yield if it is retained and open, and another open route replaces it. The route
+ * returns with its service, so it stays if a protected route could get its requests meanwhile. */
 static void owner_yield(struct owner_decision *d, unsigned i)
 {
     const struct reg_route *route = &d->routes[i];
-    for (size_t k = 0; route->claim.is_retained && k < d->found.len; k++) {
-        const struct reg_route *heir = &d->routes[d->found.items[k]];
-        struct reg_route same_path = *heir; /* parameters can have other names */
-        same_path.path = route->path;
-        if (owner_is_served(d, d->found.items[k]) && !heir->claim.is_retained &&
-            owner_routes_compete(route, heir) && owner_compare(heir, route) == 0 &&
-            route_covers(&same_path, route) && route_strictness(route) == 0 &&
-            route_strictness(heir) == 0 && !routes_are_peers(route, heir)) {
-            owner_set_state(d, i, CLAIM_YIELDED, d->found.items[k]);
+    unsigned heir = i;
+    if (!route->claim.is_retained || route_strictness(route) > 0) {
+        return;
+    }
+    owner_find_neighbors(d, i, true);
+    for (size_t k = 0; k < d->found.len; k++) {
+        const unsigned at = d->found.items[k];
+        struct reg_route other = d->routes[at];
+        if (!owner_is_served(d, at) || other.claim.is_retained ||
+            !owner_routes_compete(route, &other) || routes_are_peers(route, &other)) {
+            continue;
+        }
+        const bool is_tie = owner_compare(&other, route) == 0;
+        if (route_strictness(&other) > 0 && (is_tie || route->priority > 0 || other.priority > 0)) {
             return;
         }
+        other.path = route->path; /* parameters can have other names */
+        heir = is_tie && route_covers(&other, route) ? at : heir;
+    }
+    if (heir != i) {
+        owner_set_state(d, i, CLAIM_YIELDED, heir);
     }
 }
 
@@ -336,8 +346,8 @@ static bool owner_excludes(const struct owner_decision *d, unsigned i, unsigned 
 static void owner_exclude_others(struct owner_decision *d, unsigned i)
 {
     const struct reg_route *owner = &d->routes[i];
-    owner_find_neighbors(d, i, route_strictness(owner) > 0 && !owner_is_catch_all(owner));
     owner_yield(d, i);
+    owner_find_neighbors(d, i, route_strictness(owner) > 0 && !owner_is_catch_all(owner));
     for (size_t k = 0; owner_is_served(d, i) && k < d->found.len; k++) {
         const unsigned at = d->found.items[k];
         if (owner_is_served(d, at) && !owner_is_pin(&d->routes[at]) &&
@@ -452,7 +462,7 @@ bool route_owners_decide(struct reg_route *routes, unsigned n, struct claim_verd
     }
     for (unsigned i = 0; i < n; i++) {
         if (!owner_is_served(&d, i)) {
-            routes[i].disabled = true;
+            routes[i].disabled = routes[i].claim.is_waiting = true;
             routes[i].priority = verdicts[i].priority;
             routes[i].closure =
                 route_strictness(&routes[i]) > 0 ? ROUTE_CLOSES_OWN : ROUTE_NOT_CLOSED;

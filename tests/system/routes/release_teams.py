@@ -5,6 +5,11 @@ from tests.system.routes.release_model import HOST, REQUESTS, SERVICE
 SERVICES = (SERVICE, "billing")  # the second name sorts first
 
 
+def protects(route):
+    """Return True if the route is served and protected. The catch-all claims nothing."""
+    return route.get("Auth") == "required" and route["Path"] != "/" and "Closed" not in route
+
+
 class Teams:
     """Applies one random event to one of the fleets for each step(), and checks the claims."""
 
@@ -36,8 +41,7 @@ class Teams:
         for each in self.fleets:
             each.state = each.read()
         for request, route in before.items() if event[0] in ("start", "stop") else ():
-            is_claimed = route.get("Auth") == "required" and route["Path"] != "/"
-            if is_claimed and route["Service"] != fleet.service and "Closed" not in route:
+            if protects(route) and route["Service"] != fleet.service:
                 assert self.routes[request].get("Service") == route["Service"], f"{request} moved"
         return before
 
@@ -48,7 +52,7 @@ class Teams:
             event = fleet.stop()
             before, tag = self.observe(fleet, event), event[1]
         for request, route in (before or {}).items():
-            if route.get("Auth") == "required":
+            if protects(route):
                 assert self.routes[request].get("Service") == route["Service"], f"{request} left"
         self.observe(fleet, fleet.start(tag, "passing"))
 

@@ -87,6 +87,13 @@ def test_a_waiting_route_is_reported_and_exposes_nothing(server):
     assert [r["Enabled"] for r in changed if r["Service"] == "billing"] == [True, True]
 
 
+def test_a_waiting_route_leaves_the_exemptions_of_its_service_open(server):
+    node = server()
+    publish(node, "shop", "/*")
+    publish(node, "billing", "/* auth=required", "/public/*")
+    assert node.get("/v1/routes/match?path=/public/x")["Instances"][0]["ID"] == "billing"
+
+
 def test_routes_outlive_their_last_instance(server):
     node = server()
     publish(node, "shop", "/*")
