@@ -53,6 +53,10 @@ static bool protection_could_precede(const struct reg_route *closed, const struc
         return closed->import_priority >= route->import_priority ||
                reg_route_rank(closed) < reg_route_rank(route);
     }
+    if (closed->claim.is_waiting && closed->match != ROUTE_REGEX &&
+        slice_eq(closed->id, route_rejected_id(closed))) { /* it is valid, so its rank is known */
+        return reg_route_rank(closed) <= reg_route_rank(route);
+    }
     if (closed->priority != route->priority) {
         return closed->priority > route->priority;
     }
