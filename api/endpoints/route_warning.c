@@ -1,9 +1,9 @@
-/* The decision is repeated only if the registration has changed the routes of its service. */
+/* The decision is repeated only if the registration has given its service a new claim. */
 #include "api/endpoints/route_warning.h"
 
 #include "api/gateways/claims/claim_list.h"
 
-/* Returns true if a route of @service has changed at @index or later. */
+/* Returns true if a route of @service has a claim from @index or later. */
 static bool claims_have_changed(struct reg_reader *reader, struct slice service, uint64_t index)
 {
     struct reg_iter it;
@@ -11,7 +11,9 @@ static bool claims_have_changed(struct reg_reader *reader, struct slice service,
     bool has_changed = false;
     reg_routes(reader, &it, service);
     while (!has_changed && reg_routes_next(&it, &route)) {
-        has_changed = route.modify_index >= index;
+        has_changed = route.claim.since[CLAIM_REQUESTS] >= index ||
+                      route.claim.since[CLAIM_PROTECTION] >= index ||
+                      route.claim.since[CLAIM_PRIORITY] >= index;
     }
     reg_iter_end(&it);
     return has_changed;

@@ -23,8 +23,10 @@ struct held_service {
     int64_t *steps_left;
     struct route_list current, published;
     struct route_sets sets;
-    struct hash_map groups; /* held_group_key() of each set with each of its tags */
-    struct hash_map weak;   /* the positions in one table of the routes that need a guard */
+    struct hash_map groups;    /* held_group_key() of each set with each of its tags */
+    struct hash_map weak;      /* the positions in one table of the routes that need a guard */
+    struct hash_map contested; /* the IDs of the guards for which held_is_contested() holds */
+    const struct route_list *table;
     struct buf *out;
 };
 
@@ -89,26 +91,53 @@ static bool held_reaches(void *arg, const struct route_set *set, const struct re
     return hash_map_find(&s->groups, held_group_key(set->hash, route->subset)) != NULL;
 }
 
-static bool held_accepts(void *arg, const struct route_guard *guard)
+/* Returns true if @guard would take requests from the current route of another service. */
+static bool held_is_contested(struct held_service *s,
+                              const struct reg_route *guard,
+                              const struct reg_route *weaker)
+{
+    const struct route_table *table = route_table(s->r);
+    const uint64_t first = guard->match == ROUTE_REGEX ? 0 : reg_route_rank(guard);
+    const uint64_t last = reg_route_rank(weaker);
+    for (unsigned i = 0; table != NULL && i < table->n; i++) {
+        const struct reg_route *other = &table->routes[i];
+        if (!other->disabled && !slice_ieq(other->service, guard->service) &&
+            routes_overlap(other, guard) && reg_route_rank(other) >= first &&
+            reg_route_rank(other) < last) {
+            return true;
+        }
+    }
+    *s->steps_left -= table != NULL ? table->n : 0;
+    return false;
+}
+
+static bool held_accepts(void *arg, const struct route_guard *added)
 {
     struct held_service *s = arg;
-    if (!route_is_active(s->r, guard->protection)) {
+    if (!route_is_active(s->r, added->protection)) {
         return false;
     }
-    (void)hash_map_put(&s->weak, hash64_mix(guard->position), true); /* see `failed` */
+    /* The failures of the maps are checked later. */
+    (void)hash_map_put(&s->weak, hash64_mix(added->position), true);
+    if (held_is_contested(s, added->guard, &s->table->routes.items[added->position])) {
+        (void)hash_map_put(&s->contested, hash64(0, added->guard->id), true);
+    }
     return s->mode != RESTRICT_CLOSE;
 }
 
-/* Makes @guard deny its requests, without an expression or a plugin that a gateway could reject. */
-static void held_deny(struct reg_route *guard, struct buf *storage)
+/* Makes @guard deny its requests, without an expression or a plugin that a gateway could reject.
+ * If it @is_contested, it denies only the requests that its own service would receive. */
+static void held_deny(struct reg_route *guard, bool is_contested, struct buf *storage)
 {
     route_close_path(guard, storage);
     guard->plugins = guard->strip = guard->rewrite = slice_of(NULL, 0);
+    if (guard->match == ROUTE_REGEX || is_contested) {
+        guard->closure = ROUTE_CLOSES_OWN;
+        guard->disabled = true;
+    }
     if (guard->match == ROUTE_REGEX) {
         guard->path.len = route_fixed_part(guard);
         guard->match = ROUTE_PREFIX;
-        guard->closure = ROUTE_CLOSES_OWN;
-        guard->disabled = true;
     }
 }
 
@@ -119,6 +148,7 @@ static void held_protect_table(struct held_service *s,
 {
     const size_t n_previous = table->routes.len;
     hash_map_clear(&s->weak);
+    s->table = table;
     const bool is_complete =
         s->published.routes.len <= PUBLISHED_ROUTES_MAX &&
         routes_protect(table, &(struct protect_input){.sets = s->sets.items,
@@ -137,7 +167,8 @@ static void held_protect_table(struct held_service *s,
     }
     for (size_t i = 0; i < table->routes.len; i++) {
         struct reg_route route = table->routes.items[i];
-        const bool is_guard = route_strictness(&route) > 0;
+        const bool is_guard = i >= n_previous && route_strictness(&route) > 0;
+        const bool is_contested = hash_map_find(&s->contested, hash64(0, route.id)) != NULL;
         const uint64_t *latest = hash_map_find(&ids, hash64(0, route.id));
         if (latest != NULL && *latest != i) {
             continue; /* a later route replaces it */
@@ -146,15 +177,16 @@ static void held_protect_table(struct held_service *s,
         if (!is_complete ||
             (s->mode == RESTRICT_CLOSE && hash_map_find(&s->weak, hash64_mix(i)) != NULL)) {
             route_close_path(&route, &scopes);
-        } else if (s->mode == RESTRICT_DENY && i >= n_previous && is_guard) {
-            held_deny(&route, &scopes);
+        } else if (is_guard && (s->mode == RESTRICT_DENY || is_contested)) {
+            held_deny(&route, is_contested, &scopes);
         }
         buf_reset(&record);
         reg_route_encode(&record, &route);
         buf_put_bytes(s->out, buf_slice(&record));
         s->out->failed = s->out->failed || !buf_ok(&record) || !buf_ok(&scopes);
     }
-    s->out->failed = s->out->failed || ids.failed || s->weak.failed || s->groups.failed;
+    s->out->failed =
+        s->out->failed || ids.failed || s->weak.failed || s->contested.failed || s->groups.failed;
     hash_map_fini(&ids);
     buf_fini(&record);
     buf_fini(&scopes);
@@ -208,6 +240,7 @@ bool held_routes_protect(struct api_req *r, struct route_swap *swap, enum restri
         vector_fini(&s.sets);
         hash_map_fini(&s.groups);
         hash_map_fini(&s.weak);
+        hash_map_fini(&s.contested);
     }
     return ok;
 }

@@ -17,6 +17,7 @@
 #include "registry/query/visibility.h"
 #include "registry/routes/route_import.h"
 #include "registry/routes/route_message.h"
+#include "registry/routes/route_protect.h"
 #include "registry/routes/route_publish.h"
 
 static const struct slice none = {NULL, 0};
@@ -389,7 +390,7 @@ static void put_ignored_path_lists(struct api_req *r, struct json *j)
     reg_routes(r->reader, &it, none);
     while (reg_routes_next(&it, &route)) {
         if (route.source == ROUTE_PATH_LIST && !slice_eq(route.service, previous) &&
-            memmem(route.id.p, route.id.len, ROUTE_GUARD_ID, strlen(ROUTE_GUARD_ID)) == NULL) {
+            !route_is_guard(&route)) {
             previous = api_copy(r, route.service);
             put_error(j, route.service, path_list_location(r, previous),
                       "paths without methods or options are ignored; to publish them, rename the "

@@ -12,6 +12,7 @@
 #include "registry/gc/expiring_rows.h"
 #include "registry/routes/route_merge_private.h"
 #include "registry/routes/route_overlap.h"
+#include "registry/routes/route_protect.h"
 #include "registry/routes/routes_private.h"
 
 #define CLAIM_RETENTION_NS ((int64_t)72 * 3600 * 1000000000)
@@ -42,7 +43,9 @@ static uint64_t claim_part_hash(const struct reg_route *route, enum claim_part p
         return 0;
     }
     uint64_t hash = hash64(hash64(0, route->path), route->hosts.raw);
-    hash = hash64_mix(hash64(hash, route_gateway_label(route)) + route->methods);
+    /* A guard can make a route list all methods. */
+    const unsigned methods = route->methods == (1 << ROUTE_VERBS) - 1 ? 0 : route->methods;
+    hash = hash64_mix(hash64(hash, route_gateway_label(route)) + methods);
     hash =
         hash64_mix(hash + ((uint64_t)route->match << 16 | (uint64_t)route->disabled << 8 | part));
     if (part == CLAIM_PRIORITY) {
@@ -129,6 +132,9 @@ static void claims_read_routes(struct merge *m, bool is_empty)
             continue;
         }
         if (!m->claims.retains) {
+            if (route_is_guard(&route)) {
+                continue; /* it follows its route, which is pinned */
+            }
             m->claims.retains = true;
             buf_add_slice(&m->spelling, route.service);
             merge_add_set(m, &(struct set){.count = 0});
@@ -189,10 +195,16 @@ void route_claims_assign(struct merge *m, struct reg_route *route)
     if (!m->claims.is_enabled) {
         return;
     }
+    m->claims.has_closed = m->claims.has_closed || route->closure != ROUTE_NOT_CLOSED;
     route->claim.is_retained = m->claims.retains && route->source != ROUTE_KV;
     for (enum claim_part part = 0; part < CLAIM_PARTS; part++) {
         const uint64_t hash = claim_part_hash(route, part);
         const uint64_t *known = hash_map_find(&m->claims.known, hash);
+        if (known == NULL && route_is_preview(route)) { /* a route for all hosts has claimed it */
+            struct reg_route original = *route;
+            original.hosts = (struct reg_list){{NULL, 0}};
+            known = hash_map_find(&m->claims.known, claim_part_hash(&original, part));
+        }
         const uint64_t index = hash == 0 ? 0 : known != NULL ? *known : m->claims.new_index;
         route->claim.since[part] = index;
         struct key key;
@@ -211,7 +223,10 @@ void route_claims_end(struct merge *m)
     struct merge_claims *claims = &m->claims;
     stored_must(claims->known.failed || claims->used.failed ? E_NOMEM : 0, "routes");
     must_have(&claims->rows);
-    for (struct rd rows = rd_of(buf_slice(&claims->rows)); rd_left(&rows) > 0;) {
+    /* A mistyped route gets its claim back when it is corrected. */
+    const bool keeps_all = claims->has_closed && !m->to->drops_claims &&
+                           claims->rows.len < sizeof(uint64_t) * CLAIM_PARTS * ROUTES_STORED_MAX;
+    for (struct rd rows = rd_of(buf_slice(&claims->rows)); rd_left(&rows) > 0 && !keeps_all;) {
         struct key key;
         const uint64_t hash = rd_u64(&rows);
         if (hash_map_find(&claims->used, hash) == NULL) {

@@ -40,7 +40,7 @@ void route_claims_save(struct tx *tx, struct previous_routes *previous, struct n
 
 /* The claims of one merge. The fields are private. */
 struct merge_claims {
-    bool is_enabled, retains;
+    bool is_enabled, retains, has_closed;
     uint64_t new_index;    /* for a part that is not in @known */
     struct hash_map known; /* the index of each part, by its hash */
     struct buf rows;       /* the hashes of the stored rows */

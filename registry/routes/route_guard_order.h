@@ -1,4 +1,4 @@
-/* Compares two routes for route_protect.c: their order, and the paths that both match. Pure. The
+/* Compares two routes of one service: their order, and the paths that both match. Pure. The
  * results are replicated state. */
 #ifndef REGISTRY_ROUTES_ROUTE_GUARD_ORDER_H_
 #define REGISTRY_ROUTES_ROUTE_GUARD_ORDER_H_

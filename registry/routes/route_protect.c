@@ -236,8 +236,12 @@ static bool guard_is_shadowed(struct guard_search *s,
         const bool has_fixed_order = route->match != ROUTE_REGEX || other.match != ROUTE_REGEX ||
                                      other.priority > route->priority ||
                                      route_covers(route, &other);
-        if (has_fixed_order && route_covers(&other, guard) && guard_accompanies(&other, guard) &&
-            guard_precedes(&other, route)) {
+        /* Another service's claim can displace a published route. A stricter one then closes its
+         * requests, but any other leaves them to @route. */
+        const bool is_reliable = s->input->is_unfinalized || other.source == ROUTE_KV ||
+                                 !route_is_as_strict(route, &other);
+        if (has_fixed_order && is_reliable && route_covers(&other, guard) &&
+            guard_accompanies(&other, guard) && guard_precedes(&other, route)) {
             return true;
         }
     }
@@ -445,7 +449,7 @@ static void guard_compare_requests(struct guard_search *s, size_t position)
     struct route_numbers *found = &s->protections_found;
     found->len = 0;
     const size_t steps = n > 0 ? route_tree_find(&s->protection_trees.requested, &route, found) : 0;
-    *s->input->steps_left -= 1 + (int64_t)MIN(steps, n);
+    *s->input->steps_left -= 1 + (int64_t)(s->input->is_unfinalized ? n : steps);
     for (size_t i = 0; i < found->len && found->items[i] < n && route.closure == ROUTE_NOT_CLOSED &&
                        guard_is_within_limits(s);
          i++) {

@@ -11,6 +11,11 @@
 
 #include "registry/routes/route_list.h"
 
+static inline bool route_is_guard(const struct reg_route *route)
+{
+    return memmem(route->id.p, route->id.len, ROUTE_GUARD_ID, strlen(ROUTE_GUARD_ID)) != NULL;
+}
+
 /* The routes of the instances with one hash. */
 struct route_set {
     uint64_t hash;

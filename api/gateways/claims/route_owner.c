@@ -14,6 +14,7 @@
 #include "base/hash.h"
 #include "base/vector.h"
 #include "registry/routes/route_claim.h"
+#include "registry/routes/route_guard_order.h"
 #include "registry/routes/route_preview.h"
 #include "registry/routes/route_strictness.h"
 
@@ -33,6 +34,7 @@ struct owner_entry {
 struct owner_decision {
     struct reg_route *routes;
     struct claim_verdict *verdicts;
+    unsigned n;
     VECTOR(struct owner_entry) index;
     VECTOR(unsigned) found; /* by owner_find_neighbors(); a route can occur for several hosts */
     bool failed;
@@ -390,15 +392,21 @@ static void owner_check_demotion(struct owner_decision *d, unsigned i)
     if (d->verdicts[i].state != CLAIM_DEMOTED || route_strictness(route) == 0) {
         return;
     }
-    owner_find_neighbors(d, i, true);
-    for (size_t k = 0; k < d->found.len; k++) {
-        const unsigned at = d->found.items[k];
+    struct reg_route published = *route;
+    published.priority = d->verdicts[i].priority;
+    unsigned at = i;
+    while (at > 0 && slice_ieq(d->routes[at - 1].service, route->service)) {
+        at--;
+    }
+    for (; at < d->n && slice_ieq(d->routes[at].service, route->service); at++) {
         const struct reg_route *other = &d->routes[at];
-        if (owner_is_served(d, at) && slice_ieq(other->service, route->service) &&
-            reg_route_rank(other) < reg_route_rank(route) && routes_overlap(route, other) &&
-            owner_rank(route, d->verdicts[i].priority) <=
-                owner_rank(other, d->verdicts[at].priority) &&
-            !route_is_as_strict(other, route)) {
+        if (other->disabled || !owner_is_served(d, at) || !routes_overlap_loosely(route, other) ||
+            route_is_as_strict(other, route) || guard_precedes(route, other)) {
+            continue;
+        }
+        struct reg_route before = *other;
+        before.priority = d->verdicts[at].priority;
+        if (!guard_precedes(&before, &published)) {
             owner_set_state(d, i, CLAIM_WAITING, d->verdicts[i].rival);
             return;
         }
@@ -419,10 +427,10 @@ static int owner_turn_compare(const void *a, const void *b)
 
 /* Calls @act for each of the @n routes that is still served, by the age of @part. */
 static void owner_run_pass(struct owner_decision *d,
-                           unsigned n,
                            enum claim_part part,
                            void (*act)(struct owner_decision *, unsigned))
 {
+    const unsigned n = d->n;
     struct owner_turn *turns = calloc(n, sizeof *turns);
     d->failed = d->failed || turns == NULL;
     for (unsigned i = 0; !d->failed && i < n; i++) {
@@ -442,7 +450,7 @@ static void owner_run_pass(struct owner_decision *d,
 
 bool route_owners_decide(struct reg_route *routes, unsigned n, struct claim_verdict *verdicts)
 {
-    struct owner_decision d = {.routes = routes, .verdicts = verdicts};
+    struct owner_decision d = {.routes = routes, .verdicts = verdicts, .n = n};
     for (unsigned i = 0; i < n; i++) {
         verdicts[i] = (struct claim_verdict){.priority = routes[i].priority};
         if (routes[i].disabled) {
@@ -456,9 +464,9 @@ bool route_owners_decide(struct reg_route *routes, unsigned n, struct claim_verd
     }
     if (d.index.len > 0) {
         owner_index_link(&d);
-        owner_run_pass(&d, n, CLAIM_REQUESTS, owner_exclude_others);
-        owner_run_pass(&d, n, CLAIM_PRIORITY, owner_check_priority);
-        owner_run_pass(&d, n, CLAIM_PRIORITY, owner_check_demotion);
+        owner_run_pass(&d, CLAIM_REQUESTS, owner_exclude_others);
+        owner_run_pass(&d, CLAIM_PRIORITY, owner_check_priority);
+        owner_run_pass(&d, CLAIM_PRIORITY, owner_check_demotion);
     }
     for (unsigned i = 0; i < n; i++) {
         if (!owner_is_served(&d, i)) {

@@ -4,6 +4,8 @@ import base64
 
 from tests.support.releases import finalize
 from tests.system.cluster.test_upgrade import start_unfinalized
+from tests.system.routes.envoy_model import evaluate
+from tests.system.routes.test_held_restrictions import route_table
 from tests.system.status.problems import wait_problem
 
 
@@ -56,6 +58,49 @@ def test_the_older_claim_decides(server):
     publish(node, "old", "/a/* label.gateway=inner")
     publish(node, "new", "/a/* label.gateway=outer")
     assert [route["Enabled"] for route in node.get("/v1/routes")] == [True, True]
+
+
+FILES = ("/admin/* auth=required", "/files/* strip=/files")
+# The older route, the routes of the newer service, and a request that it protects.
+DISPLACED = [
+    ("/files/orders/*", (*FILES, "/files* prio=10"), "/files/admin/x"),
+    ("GET /files/admin/*", (*FILES, "/files/admin/*"), "/files/admin/x&method=POST"),
+    ("/users/me", ("/* scopes=read", "~/users/[0-9a-z]+ scopes=admin prio=10"), "/users/7"),
+    ("/a/x", ("/a/* host=*.test scopes=admin prio=10", "/a/* host=a.test"), "/a/y"),
+]
+
+
+def test_a_displaced_route_exposes_nothing(server):
+    node = server()
+    for older, newer, request in DISPLACED:
+        publish(node, "old", older)
+        publish(node, "new", *newer)
+        route = node.get(f"/v1/routes/match?host=a.test&path={request}")["Route"]
+        assert route["Auth"] == "required" and route["Scopes"] != ["read"], (newer, route)
+        for service in ("old", "new"):
+            stop(node, service)
+            node.delete(f"/v1/routes/claims/{service}")
+
+
+def test_held_routes_take_no_request_of_another_service(server):
+    node = server()
+    publish(node, "owner", "/admin/* auth=required")
+    publish(node, "shop", "/*")
+    held = [{"Service": "shop", "Routes": node.get("/v1/routes?service=shop")}]
+    publish(node, "shop", "/*", "/admin/users/* auth=required")
+    table = route_table(node, held)
+    assert evaluate(table, "/admin/users/7").cluster.startswith("owner")
+
+
+def test_a_claim_survives_a_typing_error_and_covers_a_preview(server):
+    node = server()
+    publish(node, "old", "/a/b/* auth=required")
+    publish(node, "new", "/a/b/*", "/a/* auth=required")
+    publish(node, "old", "/a/b/* auth=required host=a_b!")
+    publish(node, "old", "/a/b/* auth=required")
+    assert owner(node, "/a/b/x") == "old"
+    node.put("/v1/routes/preview/old/p.test?force", {"Tag": "v2"})
+    assert node.get("/v1/routes/match?path=/a/b/x&host=p.test")["Route"]["Subset"] == "v2"
 
 
 def test_a_later_change_of_an_older_route_takes_nothing(server):
