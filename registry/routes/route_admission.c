@@ -1,11 +1,10 @@
-/* Each service with routes has a row in T_META:
+/* Each service with routes has a row in T_META, which history keeps like the routes:
  *
  *     "admitted", service -> u8 has_restrictions, u64 hashes in ascending order */
 #include "registry/routes/route_admission.h"
 
 #include <stdlib.h>
 
-#include "registry/core/history_read.h"
 #include "registry/core/reader_state.h"
 #include "registry/core/state.h"
 #include "registry/routes/route_publish.h"
@@ -46,8 +45,7 @@ struct route_admission route_admission_read(struct reg_reader *reader, struct sl
 {
     struct key key;
     struct slice row;
-    if (reg_read_is_historical(reader) ||
-        !tx_get(reader->tx, T_META, admission_key(&key, service), &row)) {
+    if (!tx_get(reader->tx, T_META, admission_key(&key, service), &row)) {
         return (struct route_admission){.has_list = false};
     }
     stored_must(row.len % sizeof(uint64_t) == 1 ? 0 : E_CORRUPT, "admitted route sets");

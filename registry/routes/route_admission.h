@@ -30,7 +30,6 @@ struct route_admission {
     struct restriction_memo memo;
 };
 
-/* A historical read has no list. */
 struct route_admission route_admission_read(struct reg_reader *reader, struct slice service);
 bool route_admits_set(const struct route_admission *admission, uint64_t hash);
 bool route_admits_instance(struct route_admission *admission, const struct reg_service *instance);

@@ -200,7 +200,9 @@ static bool version_good(const struct mvcc_version *v)
                    record_key(v->table, v->value, &k) &&
                    slice_eq(mvcc_short_key(key_slice(&k)), v->key);
         case T_META:
-            return v->value.len == 8 + 8 + 1; /* warmup.c */
+            return slice_starts(v->key, SLICE_LIT("admitted\0"))
+                       ? v->value.len % 8 == 1      /* route_admission.c */
+                       : v->value.len == 8 + 8 + 1; /* warmup.c */
         case T_ADDRESSES:
             return v->value.len > 0 && v->value.len <= KEY_SIZE;
         case T_ROUTES:

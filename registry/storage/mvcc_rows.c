@@ -38,7 +38,8 @@ enum mvcc_strategy mvcc_strategy(enum table t)
 bool mvcc_is_versioned(enum table t, struct slice key)
 {
     return mvcc_strategy(t) != MVCC_NONE &&
-           (t != T_META || slice_starts(key, SLICE_LIT("warming\0")));
+           (t != T_META || slice_starts(key, SLICE_LIT("warming\0")) ||
+            slice_starts(key, SLICE_LIT("admitted\0")));
 }
 
 struct mvcc_stamps mvcc_stamps(enum table t, struct slice value)

@@ -13,7 +13,8 @@ enum mvcc_strategy {
     MVCC_PLAIN   /* every version is stored in full */
 };
 enum mvcc_strategy mvcc_strategy(enum table t);
-/* Return whether the row @key is versioned. In T_META, only the rows of warmup.h are. */
+/* Return whether the row @key is versioned. In T_META, only the rows of warmup.h and of
+ * route_admission.h are. */
 bool mvcc_is_versioned(enum table t, struct slice key);
 
 /* The changes that created a record and that last modified it. */

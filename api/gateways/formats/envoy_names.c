@@ -8,6 +8,7 @@
 #include "api/endpoints/common.h"
 #include "api/gateways/rules/peers.h"
 #include "base/hash.h"
+#include "registry/routes/route_forward.h"
 #include "registry/routes/route_strictness.h"
 
 enum { COMPARISONS_MAX = 64 }; /* for one open route, which is then assumed to overlap */
@@ -28,9 +29,9 @@ static bool names_is_restricted(const struct reg_route *route)
 
 static uint64_t names_route_hash(const struct reg_route *route, bool denies)
 {
-    const struct slice texts[] = {route->id,         route->path,   route->hosts.raw,
-                                  route->scopes.raw, route->subset, route->labels.raw,
-                                  route->plugins,    route->pool};
+    const struct slice texts[] = {
+        route->id,         route->path,    route->hosts.raw, route->scopes.raw, route->subset,
+        route->labels.raw, route->plugins, route->pool,      route->strip,      route->rewrite};
     const uint64_t numbers[] = {route->methods,
                                 route->match,
                                 route->auth,
@@ -79,8 +80,12 @@ void envoy_hash_restrictions(struct api_req *r,
         return;
     }
     struct hash_map last = {0};
+    struct hash_map moving = {0}; /* with `strip` or `rewrite`, any two routes can share a path */
     unsigned *previous = api_alloc(r, (table->n + 1) * sizeof *previous);
     for (unsigned i = 0; i < table->n; i++) {
+        if (route_moves(&table->routes[i])) {
+            (void)hash_map_put(&moving, names_service_key(table->routes[i].service), true);
+        }
         if (names_is_restricted(&table->routes[i])) {
             const uint64_t key = names_service_key(table->routes[i].service);
             const uint64_t *known = hash_map_find(&last, key);
@@ -93,15 +98,16 @@ void envoy_hash_restrictions(struct api_req *r,
         const uint64_t key = names_service_key(route->service);
         const uint64_t *restricted = hash_map_find(&last, key);
         if (restricted != NULL &&
-            (names_is_restricted(route) ||
+            (names_is_restricted(route) || hash_map_find(&moving, key) != NULL ||
              (!route->disabled && names_is_exception(table, i, (unsigned)*restricted, previous)))) {
             const uint64_t *sum = hash_map_find(hashes, key);
             const uint64_t hash = names_route_hash(route, table->findings[i] & ROUTE_DENIES);
             (void)hash_map_put(hashes, key, hash + (sum != NULL ? *sum : 0)); /* see `failed` */
         }
     }
-    hashes->failed = hashes->failed || last.failed;
+    hashes->failed = hashes->failed || last.failed || moving.failed;
     hash_map_fini(&last);
+    hash_map_fini(&moving);
 }
 
 uint64_t envoy_restrictions_of(const struct hash_map *hashes,

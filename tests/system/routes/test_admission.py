@@ -28,6 +28,8 @@ def test_instance_without_all_of_its_guards_is_withheld_and_reported(server):
 
     node.put("/v1/agent/service/deregister/v2")
     assert ":9001" in node.request("GET", NGINX).text
+    earlier = node.request("GET", f"{NGINX}?at={response.headers['X-Consul-Index']}").text
+    assert (":9001" in earlier, ":9002" in earlier) == (False, True)
 
 
 def test_discovery_finds_no_instance_with_a_protected_route(server):

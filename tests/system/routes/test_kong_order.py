@@ -33,7 +33,7 @@ def denied_routes(node, name="kong"):
 
 def test_no_spelling_of_a_host_bypasses_a_protected_route(server):
     node = server()
-    register(node, "other", 9002, {"route-a": "/* prio=-1"})
+    register(node, "other", 9002, {"route-a": "~/.* prio=-1"})
     for protected, later, is_reached in SPELLINGS:
         register(node, "web", 9001, {"route-first": protected, "route-later": later})
         assert denied_routes(node) == ["web/later"] * is_reached, (protected, later)

@@ -104,7 +104,7 @@ def unique_members(pairs):
 
 @pytest.mark.parametrize("target", ["kong", "kong-expressions"])
 def test_kong_gets_a_service_and_an_upstream_for_each_class_of_routes(node, target):
-    routes = "/slow/* label.class=slow; /own/* strip=/own timeout=9s auth=required; /*"
+    routes = "/slow/* label.class=slow; /own/* strip=/own timeout=9s auth=required; /any/*"
     register(node, "a", 9, {"route-x": routes})
     settings = {
         "Plugins": {"request-transformer": {"add": {"headers": ["a:b"]}}, "jwt": {"x": 1}},
