@@ -89,9 +89,9 @@ bool route_admission_store(struct tx *tx,
         buf_put_u64(&row, hashes[i]);
     }
     stored_must(buf_ok(&row) ? 0 : E_NOMEM, "routes");
-    const bool changes = !tx_get(tx, T_META, admission_key(&key, service), &stored) ||
-                         !slice_eq(stored, buf_slice(&row));
-    if (changes) {
+    const bool exists = tx_get(tx, T_META, admission_key(&key, service), &stored);
+    const bool changes = !exists || stored.p[0] != row.p[0];
+    if (!exists || !slice_eq(stored, buf_slice(&row))) {
         tx_put(tx, T_META, key_slice(&key), buf_slice(&row));
     }
     buf_fini(&row);

@@ -36,7 +36,8 @@ bool route_admits_instance(struct route_admission *admission, const struct reg_s
 
 /* ---- writing, in the merge ---- */
 
-/* Stores the @n @hashes of @service, and sorts them. Returns true if the list has changed. */
+/* Stores the @n @hashes of @service, and sorts them. Returns true if the list is new, or if
+ * @has_restrictions has changed. Any other change has a cause that gateways already watch. */
 bool route_admission_store(struct tx *tx,
                            struct slice service,
                            uint64_t *hashes,

@@ -3,7 +3,8 @@
  *
  *     "claim", service, u64 hash of the part -> u64 index
  *
- * A service whose routes are retained has an expiring row with its name. */
+ * A service whose routes are retained has an expiring row with its name. So has one whose claims
+ * were dropped, with the index of that command, because a restore must not bring them back. */
 #include "registry/routes/route_claim.h"
 
 #include "base/hash.h"
@@ -25,6 +26,9 @@ enum {
 /* The set must never evict a row by itself, because the routes of that service would remain. */
 static const struct expiring_set retained_services = {"route-retention", UINT64_MAX,
                                                       CLAIM_RETENTION_NS};
+
+static const struct expiring_set unclaimed_services = {"route-unclaimed", RETAINED_SERVICES_MAX,
+                                                       10 * CLAIM_RETENTION_NS};
 
 COMMAND_CODEC(reg_unclaim,
               reg_command_unclaim,
@@ -152,8 +156,9 @@ static void claims_read_routes(struct merge *m, bool is_empty)
     }
 }
 
-/* Reads the rows of the service in T_INDEX. */
-static void claims_read_rows(struct merge *m)
+/* Reads the rows of the service in T_INDEX, except for the claims from before the index @dropped.
+ */
+static void claims_read_rows(struct merge *m, uint64_t dropped)
 {
     struct key room;
     struct slice key;
@@ -165,7 +170,10 @@ static void claims_read_rows(struct merge *m)
         struct rd name = rd_of(slice_from(key, prefix.len));
         struct rd index = rd_of(value);
         const uint64_t hash = rd_u64(&name);
-        (void)hash_map_put(&m->claims.known, hash, rd_u64(&index)); /* it is checked later */
+        const uint64_t since = rd_u64(&index);
+        if (since >= dropped) {
+            (void)hash_map_put(&m->claims.known, hash, since); /* it is checked later */
+        }
         buf_put_u64(&m->claims.rows, hash);
     }
     tx_cursor_free(cursor);
@@ -181,13 +189,16 @@ void route_claims_begin(struct merge *m)
     if (!to->drops_claims) {
         claims_read_routes(m, m->n_instances == 0);
     }
-    claims_read_rows(m);
-    if (to->drops_claims) {
-        hash_map_clear(&m->claims.known);
-    }
+    struct key key;
+    struct expiring_row unclaimed;
+    (void)expiring_find(to->tx, expiring_key(&key, &unclaimed_services, m->name, SLICE_LIT("")),
+                        &unclaimed); /* an absent row reads as 0 */
+    struct rd value = rd_of(unclaimed.value);
+    const uint64_t dropped = rd_u64(&value);
+    claims_read_rows(m, dropped);
     /* A restored route without a row predates claims. */
     const bool is_restored = to->previous != NULL || routes_rebuild_is_pending(to->tx);
-    m->claims.new_index = is_restored && !to->drops_claims ? 0 : to->index;
+    m->claims.new_index = is_restored && dropped == 0 ? 0 : to->index;
 }
 
 void route_claims_assign(struct merge *m, struct reg_route *route)
@@ -212,7 +223,7 @@ void route_claims_assign(struct merge *m, struct reg_route *route)
         char value[sizeof index];
         if (index != 0 && hash_map_put(&m->claims.used, hash, index) &&
             (!tx_get(m->to->tx, T_INDEX, claim_row_key(&key, m->name, hash), &stored) ||
-             m->to->drops_claims)) {
+             !slice_eq(stored, index_value(index, value)))) {
             tx_put(m->to->tx, T_INDEX, key_slice(&key), index_value(index, value));
         }
     }
@@ -249,6 +260,9 @@ void route_claims_expire(struct reg *r)
         name_set_add(&r->routes->pending, name);
         expiring_delete(r, &retained_services, key_slice(&key));
     }
+    if (r->feature_version >= FEATURE_ROUTE_CLAIMS) {
+        expiring_collect(r, &unclaimed_services, CLAIMS_EXPIRED_AT_ONCE);
+    }
 }
 
 static void claims_drop_service(void *arg, struct slice name)
@@ -256,6 +270,10 @@ static void claims_drop_service(void *arg, struct slice name)
     struct route_target *to = arg;
     struct key key;
     expiring_delete(to->r, &retained_services, claim_retention_key(&key, name));
+    char index[sizeof to->index];
+    expiring_put(to->r, &unclaimed_services,
+                 expiring_key(&key, &unclaimed_services, name, SLICE_LIT("")),
+                 index_value(to->index, index));
     route_merge(to, name);
 }
 

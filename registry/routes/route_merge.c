@@ -584,7 +584,7 @@ void route_merge(struct route_target *to, struct slice name)
     if (!out.left) {
         route_admission_delete(to->tx, name);
     } else if (merge_store_admission(&m)) {
-        out.any = true;
+        out.any = out.content = true;
     }
     if (to->r != NULL && gc_has_lagged(to->r)) {
         out.content = out.content || out.left; /* route.c may have passed over what was not left */

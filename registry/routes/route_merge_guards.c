@@ -4,8 +4,6 @@
 
 #include <stdio.h>
 
-#include "registry/core/index.h"
-#include "registry/gc/live.h"
 #include "registry/query/rows.h"
 #include "registry/routes/route_admission.h"
 #include "registry/routes/route_fallback.h"
@@ -177,10 +175,6 @@ bool merge_store_admission(struct merge *m)
             stored_must(vector_push(&m->admitted, &set->hash) ? 0 : E_NOMEM, "routes");
         }
     }
-    const bool changes = route_admission_store(m->to->tx, m->name, m->admitted.items,
-                                               m->admitted.len, m->has_restrictions || m->left_out);
-    if (changes && m->to->r != NULL && rows_any_instance(m->to->r, m->name)) {
-        index_bump(m->to->r, REG_W_SERVICE, m->name); /* gateways get other instances */
-    }
-    return changes;
+    return route_admission_store(m->to->tx, m->name, m->admitted.items, m->admitted.len,
+                                 m->has_restrictions || m->left_out);
 }

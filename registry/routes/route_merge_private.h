@@ -111,7 +111,7 @@ bool merge_apply_release(struct merge *m);
 
 /* Returns true if the cluster has FEATURE_ROUTE_ADMISSION. */
 bool merge_admits(const struct merge *m);
-/* Stores the admitted sets of a service that has routes. Returns true if they have changed. */
+/* Stores the admitted sets of a service that has routes. Returns true if gateways must know. */
 bool merge_store_admission(struct merge *m);
 
 /* route_versions.c. The candidates must be sorted, and stay sorted. */

@@ -76,13 +76,15 @@ void claim_list_describe(struct buf *text,
                SLICE_ARGS(is_visible ? name : SLICE_LIT("another service")),
                rival->source == ROUTE_KV ? "pinned a route for" : "an older claim on");
     if (rival->source == ROUTE_KV) {
-        buf_printf(text, "To move them, its owner runs `rollcall kv delete routes/");
+        buf_printf(text,
+                   "To move them, the owner of that service runs `rollcall kv delete routes/");
         for (size_t k = 0; k < name.len; k++) {
             buf_add_char(text, (char)(is_visible ? slice_lower(name.p[k]) : name.p[k]));
         }
         buf_printf(text, "/%.*s`", SLICE_ARGS(is_visible ? rival->id : SLICE_LIT("ID")));
     } else {
-        buf_printf(text, "To move them, its owner runs `rollcall routes unclaim %.*s`",
+        buf_printf(text,
+                   "To move them, the owner of that service runs `rollcall routes unclaim %.*s`",
                    SLICE_ARGS(name));
     }
 }

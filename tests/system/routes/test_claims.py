@@ -103,6 +103,18 @@ def test_a_claim_survives_a_typing_error_and_covers_a_preview(server):
     assert node.get("/v1/routes/match?path=/a/b/x&host=p.test")["Route"]["Subset"] == "v2"
 
 
+def test_a_restore_does_not_return_dropped_claims(server):
+    node = server()
+    instance = {"Service": "old", "Port": 1, "Meta": {"route-a": "/a/* auth=required"}}
+    node.put("/v1/catalog/register", {"Node": "n", "Address": "10.0.0.1", "Service": instance})
+    snapshot = node.request("GET", "/v1/snapshot").body
+    node.put("/v1/catalog/deregister", {"Node": "n"})
+    node.delete("/v1/routes/claims/old")
+    publish(node, "renamed", "/a/* auth=required")
+    node.put("/v1/snapshot", snapshot)
+    assert "old" in node.get("/v1/catalog/services") and owner(node, "/a/x") == "renamed"
+
+
 def test_a_later_change_of_an_older_route_takes_nothing(server):
     node = server()
     publish(node, "old", "/a/*")

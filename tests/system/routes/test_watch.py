@@ -220,7 +220,7 @@ def test_kong_uses_dns_names_without_address_records(node):
     config = node.get("/v1/routes/render/kong?endpoints=discovery")
     hosts = {service["host"] for service in config["services"]}
     names = {host for host in hosts if host.endswith(".consul")}
-    assert (len(hosts), names) == (3, {"_kept._tcp.consul", "_kept._v1.consul"})
+    assert (len(hosts), names) == (3, {f"_kept._{tag}.open.routes.consul" for tag in ("tcp", "v1")})
     for name in names:
         assert node.query(name, "SRV").answer and not node.query(name, "A").answer
 
