@@ -65,23 +65,23 @@ def test_guards_are_those_of_the_previous_release_until_the_finalization(
     old, new, third = servers
     switch(new, binary)
     servers.leader()
-    ports = {tag: range(8010 + 10 * i, 8012 + 10 * i) for i, tag in enumerate(TAGS)}
 
     def stored(node):
         return [node.get(f"/v1/routes{path}?consistent") for path in ("", "/errors")]
 
     for number in range(4):
         rng = random.Random(f"{seed} {number}")
-        fleet = Fleet(old, rng, random_versions(rng, subsets=number % 2), ports)
+        first = 8000 + 100 * number
+        ports = {tag: range(first + 10 * i, first + 10 * i + 2) for i, tag in enumerate(TAGS)}
+        fleet = Fleet(old, rng, random_versions(rng, subsets=number % 2), ports, f"shop{number}")
         for _ in range(25):
             fleet.step()
             assert stored(new) == stored(old), fleet.describe()
-        fleet.clear()
 
     def needs_login():
         return new.get("/v1/routes/match?path=/f/admin/x&consistent")["Route"]["Auth"] == "required"
 
-    register(old, "web", 9001, {**PROTECTED, "route-files": "/f/* strip=/f"})
+    register(old, "web", 9001, {**PROTECTED, "route-files": "/f/* strip=/f prio=9"})
     assert not needs_login()
     for node in (old, third):
         switch(node, binary)
