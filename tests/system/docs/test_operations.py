@@ -29,7 +29,7 @@ TOKEN = re.compile(
     rf"/\*.*?\*/|'(?:[^'\\\n]|\\.)+'|({STRING}(?:\s*(?:{STRING}|PRI\w+))*)", re.DOTALL
 )
 METRIC_NAME = re.compile(r"(consul|rollcall|process)\.[\w.]+")
-NOT_METRICS = {"rollcall.json", "rollcall.log"}
+NOT_METRICS = {"rollcall..", "rollcall.json", "rollcall.log"}
 # The test server has no CRL, so it does not export this series.
 NOT_EXPORTED = {"rollcall_tls_crl_expiry"}
 RELEASED_NAMING_EXCEPTIONS = 25
