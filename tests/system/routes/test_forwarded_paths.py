@@ -25,7 +25,7 @@ CASES = {
     ),
     "parameters": ([ADMIN, "/f/{a}/{b} strip=/f"], ["/f/admin/x"], ["/f/a/x"]),
     "an expression": (["~/a/[0-9]+ auth=true", "/f/* strip=/f"], ["/f/a/1"], ["/f/a/x"]),
-    "an open part of a protected service": ([API, "/health", "/docs/*"], [], ["/health", "/docs/a"]),
+    "an open part": ([API, "/health", "/docs/*"], [], ["/health", "/docs/a"]),
     "an open alias": ([API, "/public/* strip=/public"], ["/public/x"], []),
     "another port": ([ADMIN, "/files/* strip=/files port=files"], [], ["/files/admin/x"]),
 }

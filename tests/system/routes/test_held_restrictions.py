@@ -61,7 +61,11 @@ CASES = {
         ["/a/b/*", "/a/{id}/x auth=required", "/a/c/x scopes=x"],
         {"/a/b/x": PROTECTED, "/a/c/x": DENIED},
     ),
-    "another spelling": (["/a", "/B/*"], ["/a/* auth=true", "/b/* auth=true"], {"/a": PROTECTED, "/B/x": PROTECTED}),
+    "another spelling": (
+        ["/a", "/B/*"],
+        ["/a/* auth=true", "/b/* auth=true"],
+        {"/a": PROTECTED, "/B/x": PROTECTED},
+    ),
     "strip": (["/f/* strip=/f"], ["/a/* auth=true"], {"/f/x": OPEN, "/f/a/x": PROTECTED}),
     "a new open route": (["/a"], ["/a", "/b", "/c auth=required"], {"/b": DENIED, "/c": DENIED}),
 }
