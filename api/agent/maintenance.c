@@ -255,7 +255,14 @@ static void maintenance_reply_target(struct api_req *r,
     json_obj(&j);
     json_put_str(&j, scope_field, scope);
     if (instance != NULL) {
-        json_emit(&j, "Service:?,ID:?", J(instance->service), J(instance->id));
+        struct reg_service record;
+        reg_read_begin(r->reader);
+        const bool is_cluster_owned =
+            reg_service_find(r->reader, instance->node, instance->id, &record) &&
+            record.origin == REG_ORIGIN_CLUSTER;
+        reg_read_end(r->reader);
+        json_emit(&j, "Service:?,ID:?,ClusterOwned:?", J(instance->service), J(instance->id),
+                  J_BOOL(is_cluster_owned));
     }
     json_put_bool(&j, "Connected", !maintenance_is_offline(r));
     json_obj_end(&j);

@@ -110,7 +110,7 @@ static int maint_report(struct cli_call *call, const struct maint_target *target
 static void maint_warn_of_node(struct cli_call *call, const struct maint_target *target)
 {
     const struct maint_values *v = call->values;
-    if (target->node[0] == '\0' || target->host[0] != '\0') {
+    if (target->node[0] == '\0' || target->host[0] != '\0' || target->is_cluster_owned) {
         return;
     }
     struct cli_request *q = cli_get(call, "/v1/health/node/%s", target->node);

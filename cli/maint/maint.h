@@ -12,10 +12,11 @@ struct maint_values {
 /* What the command changes, in the terms of /v1/x/maintenance. An unused field is empty. */
 struct maint_target {
     const char *node, *host;
-    const char *service; /* the name; without it, the target is the node or the host */
-    const char *id;      /* without it, the target is every instance of the service */
-    bool is_local;       /* the agent API has the same target */
-    bool needs_agent;    /* only the agent API can change it, because the servers are unreachable */
+    const char *service;   /* the name; without it, the target is the node or the host */
+    const char *id;        /* without it, the target is every instance of the service */
+    bool is_local;         /* the agent API has the same target */
+    bool is_cluster_owned; /* the maintenance of its node does not apply to the instance */
+    bool needs_agent; /* only the agent API can change it, because the servers are unreachable */
 };
 
 /* ---- maint_target.c ---- */

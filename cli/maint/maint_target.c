@@ -61,6 +61,7 @@ static bool target_ask_agent(struct cli_request *q, struct maint_target *out)
     }
     *out = target_from_row(q->json);
     out->is_local = true;
+    out->is_cluster_owned = json_is_true(json_object_get(q->json, "ClusterOwned"));
     out->needs_agent = json_is_false(json_object_get(q->json, "Connected"));
     return true;
 }
