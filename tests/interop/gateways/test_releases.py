@@ -50,8 +50,11 @@ class Site:
         return program
 
     def passing(self):
+        """Return the ports of the passing instances, including those without a share."""
         return [
-            row["Service"]["Port"] for row in self.node.get("/v1/health/service/web?passing&zone=")
+            row["Service"]["Port"]
+            for row in self.node.get("/v1/health/service/web")
+            if all(check["Status"] == "passing" for check in row["Checks"])
         ]
 
     def start_gateway(self, node):

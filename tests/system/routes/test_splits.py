@@ -203,6 +203,8 @@ def test_status_reports_a_split_that_is_not_met(server):
     cause = wait_problem(node, "split_outage", Subject=SERVICE)["Cause"]
     assert "`rollcall routes split orders stable=0 canary=100`" in cause
     assert "none of them receives" in node.output("explain", "-as=gateway", SERVICE)
+    assert "0 of 1 instance" in node.output("explain", SERVICE)
+    split(node, "-lookups=false", SERVICE)
     assert "applies only to gateways" in node.output("explain", SERVICE)
     set_split(node, stable=50, canary=50)
     assert "No instance passes in stable" in wait_problem(node, "split_unmet")["Cause"]

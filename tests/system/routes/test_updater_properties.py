@@ -25,7 +25,7 @@ pytestmark = pytest.mark.long
 SERVICES = tuple(f"service{i}" for i in range(8))
 FOLDERS = ("", "admin/", "one/", "two/", "rejected/")
 SHARE, CHECK = ("-share=30%", "-after=1h"), "-check=! grep -q /rejected/ {}"
-FLAGS = {"holds": SHARE, "rejects": (CHECK,), "both": (*SHARE, CHECK)}
+FLAGS = {"holds": (*SHARE, "-check=none"), "rejects": (CHECK,), "both": (*SHARE, CHECK)}
 STEPS = 24
 
 
