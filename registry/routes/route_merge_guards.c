@@ -118,7 +118,10 @@ static bool guards_accept(void *arg, const struct route_guard *added)
 {
     struct merge_guards *guards = arg;
     const struct route_set *set = added->set;
-    if (set == NULL || set->is_remote || guards_find_receivers(guards, set, added->guard).is_live ||
+    /* The routes of a single version are served whatever its health, and so are their guards. */
+    const bool is_own = added->is_forwarded && guards->positions.len == 1;
+    if (set == NULL || set->is_remote || is_own ||
+        guards_find_receivers(guards, set, added->guard).is_live ||
         merge_is_stored(guards->merge, added->guard->id)) {
         guards_report(guards, added);
         return true;
