@@ -82,6 +82,8 @@ void instances_begin(struct lookup *lookup,
     lookup_dep_add(lookup, REG_W_SERVICE, name);
     *is = (struct instances){
         .lookup = lookup, .service = name, .tag = tag, .candidates.rd = lookup->rd};
+    last_resort_for_lookups(lookup->rd, name, &is->candidates.last_resort);
+    is->basis.has_last_resort = is->candidates.last_resort.group != HEALTH_PASSING;
     reg_instances(lookup->rd, &is->it, name);
 }
 
@@ -229,6 +231,9 @@ static enum zone_setting instances_zone_setting(const struct instances *is)
 bool instances_limit_to(struct instances *is, struct slice keys, const struct dns_basis *basis)
 {
     struct lookup *lookup = is->lookup;
+    if (basis->has_last_resort || is->basis.has_last_resort) {
+        return false; /* a change of one instance can add or remove all others */
+    }
     is->has_basis = true;
     is->basis = *basis;
     is->only_keys = true;

@@ -4,7 +4,7 @@
 
 #include "dns/lookup_parts.h"
 #include "registry/routes/route_admission.h"
-#include "registry/selection/candidate.h"
+#include "registry/selection/last_resort.h"
 
 struct instance {
     struct reg_service service; /* views into the map, until the bracket ends */

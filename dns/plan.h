@@ -128,6 +128,7 @@ struct dns_basis {
     int warm_factor;   /* of all SRV weights, because an instance is warming up; 0: none is */
     int weight_max;
     uint64_t warming, heaviest; /* the hashes of two instances that cause this factor */
+    bool has_last_resort;
 };
 
 struct dns_plan_builder {

@@ -354,6 +354,8 @@ static void check_send_result(struct hc_check *check, struct check_event event, 
         const bool shows_unconfirmed =
             has_failed && slice_starts(stored.output, SLICE_LIT(OWNER_UNCONFIRMED_OUTPUT));
         reg_read_end(reader);
+        event.is_error_response = event.status == REG_CRITICAL && check->kind != REG_PROBE_SCRIPT &&
+                                  check_failure_of_output(output) == FAILURE_RESPONSE;
         event.needs_owner = is_critical ? has_failed : owner.len > 0;
         event.is_owner_cut_off = check->state.owner.is_expected &&
                                  check->state.owner.silent_since_ns != 0 &&

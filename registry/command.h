@@ -40,6 +40,7 @@ enum reg_command_type {
     REG_CMD_COORD = 7, /* catalog/coord.h */
     REG_CMD_TXN = 8,
     REG_CMD_PREPARED = 9,    /* prepared_record.h */
+    REG_CMD_EXPIRE_FAILURES = 23, /* catalog/failure_expiry.h */
     REG_CMD_REHOME = 24,     /* catalog/owned.h */
     REG_CMD_MOVE = 25,       /* catalog/move.h */
     REG_CMD_UPTIME = 26,     /* catalog/uptime.h */

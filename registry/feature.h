@@ -31,6 +31,7 @@ enum {
     FEATURE_OWNER_SILENCE = 16,   /* servers forward an owner's confirmation of a passing check */
     FEATURE_ROUTE_ADMISSION = 16, /* guards cover `strip` and fallbacks, and admit instances */
     FEATURE_ROUTE_CLAIMS = 16,    /* routes have claims, which outlive their instances */
+    FEATURE_LAST_RESORT = 16,     /* a critical check stores the kind of its failure */
 
     FEATURE_VERSION = 16 /* of this program: the highest value above */
 };

@@ -117,20 +117,21 @@ CODEC(reg_session,
       U64(modify_index));
 
 /* u64 how much higher the last index is, u48 ms: with the former 0, as it is when the status
- * changes, history has little to keep of it. */
+ * changes, history has little to keep of it. The highest byte of the u64 is the failure. */
 struct reg_since reg_since_of(const struct reg_check *c)
 {
     struct rd in = rd_of(c->since);
     const uint64_t behind = rd_u64(&in);
     const uint64_t ms = rd_u32(&in);
-    const struct reg_since s = {c->modify_index - behind,
-                                (int64_t)(ms | (uint64_t)rd_u16(&in) << 32)};
-    return rd_ok(&in) ? s : (struct reg_since){0, 0}; /* cache/cache_local.c appends to it */
+    const struct reg_since s = {c->modify_index - (behind << 8 >> 8),
+                                (int64_t)(ms | (uint64_t)rd_u16(&in) << 32),
+                                (uint8_t)(behind >> 56)};
+    return rd_ok(&in) ? s : (struct reg_since){0}; /* cache/cache_local.c appends to it */
 }
 
 void reg_since_set(struct reg_check *c, struct reg_since since, char room[REG_SINCE_SIZE])
 {
-    const uint64_t behind = c->modify_index - since.index;
+    const uint64_t behind = (c->modify_index - since.index) | (uint64_t)since.failure << 56;
     for (unsigned i = 0; i < 8; i++) {
         room[i] = (char)(behind >> 8 * i);
     }

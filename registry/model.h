@@ -176,7 +176,8 @@ struct reg_check {
 /* When something came to be as it is; zeroes: that is not known. */
 struct reg_since {
     uint64_t index;
-    int64_t ms; /* Unix time */
+    int64_t ms;      /* Unix time */
+    uint8_t failure; /* enum check_failure, of a critical check: registry/check_failure.h */
 };
 enum { REG_SINCE_SIZE = 14 };
 struct reg_since reg_since_of(const struct reg_check *c);

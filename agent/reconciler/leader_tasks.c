@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "registry/operator/autopilot.h"
+#include "registry/selection/last_resort_expiry.h"
 #include "registry/snapshot/snapshot.h"
 
 enum {
@@ -232,6 +233,18 @@ uint64_t task_servers_interval_ms(const struct task_context *c)
         }
     }
     return TASK_INTERVAL_MS;
+}
+
+/* No check has a stored failure below FEATURE_LAST_RESORT, so there is no command either. */
+int task_last_resort(struct task_context *c, struct errmsg *e)
+{
+    struct buf command = BUF_INIT;
+    const uint64_t index = reg_published_index(c->options.store);
+    reg_read_begin(c->reader);
+    const bool is_due =
+        last_resort_expiry_command(c->reader, index, c->wall_ns / 1000000, &command);
+    reg_read_end(c->reader);
+    return is_due ? propose_decision(c, &command, NULL, e) : 0;
 }
 
 int task_imported_checks(struct task_context *c, struct errmsg *e)

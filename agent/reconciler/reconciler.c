@@ -43,6 +43,7 @@ static const struct task {
     {"maintenance", ON_LEADER, task_maintenance, task_maintenance_interval_ms},
     {"servers", ON_LEADER, task_servers, task_servers_interval_ms},
     {"imported_checks", ON_LEADER, task_imported_checks, task_imported_checks_interval_ms},
+    {"last_resort", ON_LEADER, task_last_resort, NULL},
 };
 enum { TASKS = sizeof tasks / sizeof tasks[0], SUBSCRIPTIONS = 3 };
 

@@ -77,6 +77,8 @@ int task_maintenance(struct task_context *c, struct errmsg *e);
 int task_servers(struct task_context *c, struct errmsg *e);
 /* Fails the checks from a Consul snapshot that no agent has taken over in time. */
 int task_imported_checks(struct task_context *c, struct errmsg *e);
+/* Expires the stored failures of checks whose instances the last resort must no longer use. */
+int task_last_resort(struct task_context *c, struct errmsg *e);
 
 /* These return the current interval of their task, which is shorter while it waits. */
 uint64_t task_maintenance_interval_ms(const struct task_context *c);

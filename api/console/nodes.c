@@ -76,8 +76,8 @@ static struct reg_since node_since(const struct node_row *n)
 {
     const struct health_instance *x = n->own != NULL ? n->own : n->totals.decisive;
     return n->own != NULL || view_failing(&n->totals) > 0
-               ? (struct reg_since){x->index, x->since_ms}
-               : (struct reg_since){n->node.create_index, 0};
+               ? (struct reg_since){.index = x->index, .ms = x->since_ms}
+               : (struct reg_since){.index = n->node.create_index};
 }
 
 /* Returns the role of the agent that runs on the node, or "" if there is none. */

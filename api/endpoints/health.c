@@ -9,7 +9,7 @@
 #include "api/json/render.h"
 #include "registry/catalog/warmup.h"
 #include "registry/query/visibility.h"
-#include "registry/selection/candidate.h"
+#include "registry/selection/last_resort.h"
 #include "registry/wan_address.h"
 #include "registry/zones/zone.h"
 #include "registry/zones/zone_decision.h"
@@ -284,7 +284,8 @@ struct health_list {
     const struct filter *f;
     struct row_node row;
     enum health_need need;
-    struct route_split split; /* without groups unless it applies to the query */
+    struct route_split split;           /* without groups unless it applies to the query */
+    struct candidate_reader candidates; /* with the last resort, if the query has ?passing */
     struct selection selection;
     struct near near;
 };
@@ -293,7 +294,6 @@ struct health_list {
 static void health_list_select(struct health_list *list, struct slice zone, bool only_passing)
 {
     struct api_req *r = list->r;
-    struct candidate_reader candidates = {.rd = r->reader};
     struct selector selector;
     struct candidate candidate;
     struct reg_iter it;
@@ -302,7 +302,7 @@ static void health_list_select(struct health_list *list, struct slice zone, bool
     reg_instances(r->reader, &it, r->tail);
     while (reg_instances_next(&it, &s)) {
         row_node(r, &list->row, &s);
-        if (candidate_read(&candidates, &s, only_passing, &candidate) &&
+        if (candidate_read(&list->candidates, &s, only_passing, &candidate) &&
             health_selects(r, list->f, &list->row, &s)) {
             candidate_read_zone(&candidate, &s);
             selector_add(&selector, &candidate.member);
@@ -348,6 +348,14 @@ static bool health_list_decide(void *arg, struct zone_decision *decision, const 
     return preferred == old.share.preferred && (!preferred || decision->zone_hash == old.zone_hash);
 }
 
+static bool health_list_is_healthy(struct health_list *list, const struct reg_service *s)
+{
+    struct candidate candidate;
+    return list->candidates.last_resort.group == HEALTH_PASSING
+               ? instance_meets(list->r, &list->row, s, list->need)
+               : candidate_read(&list->candidates, s, list->need == NEED_PASSING, &candidate);
+}
+
 /* Renders @instance if the selection gives it @role. */
 static void health_list_add(struct health_list *list,
                             struct json *j,
@@ -362,8 +370,7 @@ static void health_list_add(struct health_list *list,
         member.zone = zone_of_instance(&s, &row->node.node);
     }
     if (!row->passes || selection_place(&list->selection, &member).role != role ||
-        !instance_meets(list->r, row, &s, list->need) ||
-        !health_selects(list->r, list->f, row, &s)) {
+        !health_list_is_healthy(list, &s) || !health_selects(list->r, list->f, row, &s)) {
         return;
     }
     list->near.remote = role == SELECTION_BACKUP;
@@ -415,6 +422,7 @@ void health_service_render(struct api_req *r, struct buf *out)
 {
     struct health_list list = {
         .r = r,
+        .candidates.rd = r->reader,
         .f = handler_filter(r, &filter_type_health, NULL),
         .row = {.node.datacenter = handler_datacenter(r), .translates = handler_translates(r)}};
     near_begin(&list.near, r);
@@ -423,10 +431,14 @@ void health_service_render(struct api_req *r, struct buf *out)
     list.row.balances = api_flag(r, "balance");
     list.need = !passing ? NEED_NOTHING : list.row.balances ? NEED_NOT_CRITICAL : NEED_PASSING;
     health_list_find_split(&list);
+    if (passing) {
+        last_resort_for_lookups(r->reader, r->tail, &list.candidates.last_resort);
+    }
     /* Without ?passing, all zones are listed: operators and reconcilers need every instance. */
     const struct api_instance_list source = {r->tail, health_list_render, &list, health_list_decide,
                                              passing ? NULL : health_list_render_remote};
-    const bool renders_all = list.row.translates || list.split.n_groups > 0;
+    const bool renders_all = list.row.translates || list.split.n_groups > 0 ||
+                             list.candidates.last_resort.group != HEALTH_PASSING;
     near_render_instances(&list.near, r, &source, renders_all, out);
     buf_fini(&list.row.tagged);
     buf_fini(&list.row.object);

@@ -13,7 +13,7 @@
 #include "api/kubernetes/outdated_syncs.h"
 #include "registry/catalog/condition.h"
 #include "registry/routes/route.h"
-#include "registry/selection/selection.h"
+#include "registry/selection/last_resort.h"
 
 enum explain_interface { EXPLAIN_HTTP, EXPLAIN_DNS, EXPLAIN_GATEWAY };
 
@@ -49,6 +49,7 @@ struct explain {
     struct route_split split; /* without groups if the service has no valid split */
     bool is_split;            /* the split applies to the query */
     uint64_t split_index;
+    struct last_resort last_resort;
     bool zone_aware;
     struct slice zone;          /* of the caller; empty unless the service is zone-aware */
     struct selection selection; /* of a lookup; gateways have one for each route */
@@ -94,8 +95,11 @@ const struct explain_route *explain_first_alike(const struct explain *x,
 
 /* ---- selection_stages.c ---- */
 
-/* Applies the traffic split and the zone rule. Call it after explain_load_gateways(). */
+/* Applies the last resort, the traffic split and the zone rule. Call it after
+ * explain_load_gateways(). */
 void explain_load_selection(struct explain *x);
+/* Returns true if the query returns @instance only because no instance of the service passes. */
+bool explain_is_last_resort(const struct explain *x, const struct reg_service *instance);
 /* Returns STAGE_SPLIT or STAGE_ZONE if @selection omits the instance, or else STAGE_RETURNED. */
 enum explain_stage explain_selection_stage(const struct selection *selection,
                                            const struct explain_result *result);

@@ -14,6 +14,7 @@ static struct selection explain_select_for_lookup(const struct explain *x)
     struct selection result;
     selector_init(&selector, x->is_split ? &x->split : NULL, x->zone);
     candidates_begin(&all, x->r->reader, x->service, false);
+    all.reader.last_resort = x->last_resort;
     while (candidates_next(&all)) {
         const enum explain_stage stage = explain_evaluate(x, &all.instance).stage;
         candidate_read_zone(&all.candidate, &all.instance);
@@ -31,7 +32,7 @@ static struct selection explain_select_for_lookup(const struct explain *x)
 static struct selection explain_select_for_route(const struct explain *x,
                                                  const struct reg_route *route)
 {
-    struct route_backends walk = {.with_zones = x->zone.len > 0};
+    struct route_backends walk = {.with_zones = x->zone.len > 0, .with_last_resort = true};
     struct route_backend backend;
     struct selector selector;
     struct selection result;
@@ -52,6 +53,11 @@ static struct selection explain_select_for_route(const struct explain *x,
 void explain_load_selection(struct explain *x)
 {
     explain_load_split(x);
+    if (x->interface == EXPLAIN_GATEWAY) {
+        last_resort_for_gateways(x->r->reader, x->service, &x->last_resort);
+    } else {
+        last_resort_for_lookups(x->r->reader, x->service, &x->last_resort);
+    }
     x->zone_aware = zone_service_is_aware(x->r->reader, x->service);
     x->zone = x->zone_aware ? api_caller_zone(x->r) : slice_of(NULL, 0);
     const bool selects = x->is_split || x->zone.len > 0;
@@ -70,6 +76,16 @@ void explain_load_selection(struct explain *x)
         entry->selection =
             same == entry ? explain_select_for_route(x, &entry->route) : same->selection;
     }
+}
+
+bool explain_is_last_resort(const struct explain *x, const struct reg_service *instance)
+{
+    if (x->last_resort.group == HEALTH_PASSING) {
+        return false;
+    }
+    struct candidate_reader reader = {.rd = x->r->reader, .last_resort = x->last_resort};
+    struct candidate candidate;
+    return candidate_read(&reader, instance, true, &candidate) && candidate.status != REG_PASSING;
 }
 
 enum explain_stage explain_selection_stage(const struct selection *selection,

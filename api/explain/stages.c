@@ -173,7 +173,7 @@ static enum explain_stage first_failed_stage(const struct explain *x, struct exp
 {
     const struct reg_service *s = out->service;
     uint8_t labels[LABELS_MAX + 1];
-    if (checks_exclude(x, s)) {
+    if (checks_exclude(x, s) && !explain_is_last_resort(x, s)) {
         return out->condition.state == REG_IS_AWAY         ? STAGE_ALIVE
                : out->condition.state == REG_IS_MAINTAINED ? STAGE_MAINTENANCE
                                                            : STAGE_CHECKS;
@@ -328,6 +328,10 @@ static void describe_returned(const struct explain *x, struct explain_result *ou
     if (out->address.len == 0) {
         describe_stage(out, "clients cannot connect: " NO_ADDRESS,
                        "Register the instance with an Address.");
+    } else if (explain_is_last_resort(x, out->service)) {
+        out->why = slice_str(handler_printf(x->r, "last resort, because no instance passes: %.*s",
+                                            SLICE_ARGS(out->condition.why)));
+        remedy_for_check(x->r, out);
     } else if (stage_is_local(out->address) && !stage_is_local(slice_str(x->r->server->address))) {
         describe_stage(
             out,

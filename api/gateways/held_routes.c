@@ -41,7 +41,7 @@ static uint64_t held_group_key(uint64_t set, struct slice tag)
 static void held_read_instances(struct held_service *s, struct slice service)
 {
     const struct reg_route all = {.service = service};
-    struct route_backends walk = {.with_zones = false};
+    struct route_backends walk = {.with_last_resort = true};
     struct route_backend backend;
     struct route_split split = {.n_groups = 0};
     struct slice tag;

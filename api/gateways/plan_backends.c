@@ -1,6 +1,6 @@
 /* An upstream gets the passing instances of its route and of that route's peers. The warm-up sets
  * their weights. Then the splits, or else the zone rule, select among them. If no instance is left,
- * the datacenter fallback applies. */
+ * the same steps run with the last resort, and then the datacenter fallback applies. */
 #include "api/gateways/plan_backends.h"
 
 #include "api/gateways/route_address.h"
@@ -33,7 +33,7 @@ static void lister_find_splits(struct backend_lister *l, struct planned_upstream
     do {
         const struct reg_route *route = &l->table->routes[at];
         struct split_part *part = &l->parts[l->n_parts++];
-        part->n_backends = part->split.n_groups = 0;
+        part->split.n_groups = 0;
         if (l->is_gateway && split_applies_to(route) &&
             route_split_find(l->r->reader, route->service, &part->split)) {
             u->is_split = true;
@@ -58,6 +58,7 @@ static void lister_add_instances(struct backend_lister *l,
     struct route_backend backend;
     l->walk.with_zones = u->zoned;
     for (unsigned i = 0, at = u->position; i < l->n_parts; i++, at = l->table->peers[at]) {
+        l->parts[i].n_backends = 0;
         route_backends_begin(&l->walk, l->r->reader, &l->table->routes[at]);
         while (route_backends_next(&l->walk, &backend)) {
             if (!route_backend_is_reachable(&backend)) {
@@ -105,6 +106,28 @@ static bool lister_fall_back(struct backend_lister *l, struct planned_upstream *
     return ok;
 }
 
+/* Replaces @list with the selected instances of this datacenter. Returns false without memory. */
+static bool lister_select(struct backend_lister *l,
+                          struct planned_upstream *u,
+                          struct buf *list,
+                          bool with_last_resort)
+{
+    list->len = 0;
+    l->walk.with_last_resort = with_last_resort;
+    lister_add_instances(l, u, list);
+    if (!buf_ok(list)) {
+        return false;
+    }
+    route_backends_warm(backends_of(list), u->n_backends);
+    if (u->is_split) {
+        return lister_apply_splits(l, u, list);
+    }
+    if (u->zoned) {
+        route_zone_split(u, backends_of(list));
+    }
+    return true;
+}
+
 /* Returns false if memory is exhausted. */
 static bool lister_fill(struct backend_lister *l, struct planned_upstream *u)
 {
@@ -113,16 +136,9 @@ static bool lister_fill(struct backend_lister *l, struct planned_upstream *u)
         return true;
     }
     struct buf *list = api_buf(l->r);
-    lister_add_instances(l, u, list);
-    if (!buf_ok(list)) {
-        return false;
-    }
-    route_backends_warm(backends_of(list), u->n_backends);
-    bool ok = true;
-    if (u->is_split) {
-        ok = lister_apply_splits(l, u, list);
-    } else if (u->zoned) {
-        route_zone_split(u, backends_of(list));
+    bool ok = lister_select(l, u, list, false);
+    if (ok && u->n_backends == 0 && l->is_gateway) {
+        ok = lister_select(l, u, list, true);
     }
     if (ok && u->n_backends == 0 && l->is_gateway) {
         ok = lister_fall_back(l, u, list);

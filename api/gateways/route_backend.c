@@ -3,6 +3,7 @@
 #include "registry/catalog/warmup.h"
 #include "registry/ports.h"
 #include "registry/routes/route_pool.h"
+#include "registry/selection/last_resort.h"
 
 void route_backends_begin(struct route_backends *b,
                           struct reg_reader *rd,
@@ -12,6 +13,10 @@ void route_backends_begin(struct route_backends *b,
     b->route = route;
     b->admission = route_admission_read(rd, route->service);
     b->n_withheld = 0;
+    b->candidates.last_resort.group = HEALTH_PASSING;
+    if (b->with_last_resort) {
+        last_resort_for_gateways(rd, route->service, &b->candidates.last_resort);
+    }
     reg_instances(rd, &b->it, route->service);
 }
 

@@ -1,5 +1,6 @@
 /* For api/ only: the instances that a gateway may send requests to: those whose checks, and whose
- * node's, all pass, and that are admitted (registry/routes/route_admission.h). */
+ * node's, all pass, or else those of the last resort, and that are admitted
+ * (registry/routes/route_admission.h). */
 #ifndef API_GATEWAYS_ROUTE_BACKEND_H_
 #define API_GATEWAYS_ROUTE_BACKEND_H_
 
@@ -29,7 +30,8 @@ struct route_backends {
     struct candidate_reader candidates;
     struct reg_iter it;
     const struct reg_route *route;
-    bool with_zones; /* set by the caller */
+    bool with_zones;       /* set by the caller */
+    bool with_last_resort; /* set by the caller; otherwise all results pass */
     struct route_admission admission;
     struct reg_service instance; /* the record of the last result */
     unsigned n_withheld;         /* the passing instances of this walk that were not admitted */

@@ -115,7 +115,7 @@ static bool label_of(const struct reg_route *route, struct slice name, struct sl
 
 static bool is_served(struct api_req *r, const struct reg_route *route)
 {
-    struct route_backends b = {.with_zones = false};
+    struct route_backends b = {.with_last_resort = true};
     struct route_backend any;
     struct route_split split = {.n_groups = 0};
     bool served = false;

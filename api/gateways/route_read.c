@@ -237,14 +237,17 @@ void routes_match_find(struct api_req *r, struct api_resource *res)
     }
 }
 
-static void put_instances(struct api_req *r,
+/* Returns true if it has written an instance. */
+static bool put_instances(struct api_req *r,
                           struct json *j,
                           const struct route_table *t,
-                          unsigned position)
+                          unsigned position,
+                          bool with_last_resort)
 {
-    struct route_backends b = {.with_zones = false};
+    struct route_backends b = {.with_last_resort = with_last_resort};
     struct route_backend i;
     unsigned n_peers = 0;
+    bool any = false;
     do {
         const struct reg_route *route = &t->routes[position];
         struct route_split split;
@@ -252,7 +255,7 @@ static void put_instances(struct api_req *r,
         const bool is_split =
             split_applies_to(route) && route_split_find(r->reader, route->service, &split);
         if (is_split) {
-            state = split_state_of_route(r->reader, &split, route);
+            state = split_state_of_route(r->reader, &split, route, with_last_resort);
         }
         route_backends_begin(&b, r->reader, route);
         while (route_backends_next(&b, &i)) {
@@ -261,9 +264,11 @@ static void put_instances(struct api_req *r,
             }
             json_emit(j, "{ID:?,Node:?,Address:?,Port:?}", J(i.id), J(i.node), J(i.address),
                       J(i.port));
+            any = true;
         }
         route_backends_end(&b);
     } while ((position = t->peers[position]) != 0 && n_peers++ < ROUTE_PEERS_MAX);
+    return any;
 }
 
 /* Writes the splits that put_instances() applies. */
@@ -321,7 +326,8 @@ void routes_match_render(struct api_req *r, struct buf *out)
     }
     json_emit(&j, "Instances:[");
     if (is_served) {
-        put_instances(r, &j, t, rule->origin);
+        (void)(put_instances(r, &j, t, rule->origin, false) ||
+               put_instances(r, &j, t, rule->origin, true));
     }
     json_emit(&j, "]}");
     out->failed = out->failed || t == NULL || route_query_is_spent(&q);

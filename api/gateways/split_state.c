@@ -13,10 +13,11 @@ bool split_applies_to(const struct reg_route *route)
 
 struct split_state split_state_of_route(struct reg_reader *reader,
                                         const struct route_split *split,
-                                        const struct reg_route *route)
+                                        const struct reg_route *route,
+                                        bool with_last_resort)
 {
     struct split_state state = {.counts = {0}};
-    struct route_backends walk = {.with_zones = false};
+    struct route_backends walk = {.with_last_resort = with_last_resort};
     struct route_backend backend;
     route_backends_begin(&walk, reader, route);
     while (route_backends_next(&walk, &backend)) {
@@ -66,7 +67,7 @@ bool split_state_of_service(struct reg_reader *reader,
     }
     reg_iter_end(&routes);
     *out = !found && split->for_lookups ? split_state_of_lookups(reader, split, service)
-                                        : split_state_of_route(reader, split, &all);
+                                        : split_state_of_route(reader, split, &all, false);
     return found;
 }
 
@@ -88,7 +89,7 @@ void split_state_each_route(struct reg_reader *reader,
                                           route.is_partial ? route.pool : slice_of(NULL, 0));
         if (split_affects(&route, imports) && hash_map_find(&selections, selection) == NULL) {
             (void)hash_map_put(&selections, selection, 0); /* a failure only repeats a visit */
-            const struct split_state state = split_state_of_route(reader, split, &route);
+            const struct split_state state = split_state_of_route(reader, split, &route, false);
             visit(arg, &route, &state);
         }
     }

@@ -20,7 +20,8 @@ bool split_applies_to(const struct reg_route *route);
 /* Evaluates @split for the instances of @route. */
 struct split_state split_state_of_route(struct reg_reader *reader,
                                         const struct route_split *split,
-                                        const struct reg_route *route);
+                                        const struct reg_route *route,
+                                        bool with_last_resort);
 /* Evaluates @split for the instances that a health query with ?passing considers. */
 struct split_state split_state_of_lookups(struct reg_reader *reader,
                                           const struct route_split *split,

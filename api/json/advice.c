@@ -14,6 +14,7 @@
 #include "base/net/url.h"
 #include "registry/catalog/connection_watch.h"
 #include "registry/catalog/warmup.h"
+#include "registry/selection/candidate.h"
 #include "registry/zones/zone.h"
 
 enum { LABEL_MAX = 63, PORT_MAX = 65535, SHOWN_MAX = 64, SENTENCE_MAX = 448 };
@@ -105,16 +106,20 @@ void advise_weights(struct advice *a, const struct define_weights *w)
     }
 }
 
+static void judge_boolean(struct advice *a, const struct reg_service *s, const char *key)
+{
+    const struct slice value = reg_map_value(s->meta, key);
+    if (value.len > 0 && !slice_is(value, "true") && !slice_is(value, "false")) {
+        say(a, "Meta %s \"%s\" has no effect: use true or false", key, show(value).text);
+    }
+}
+
 static void judge_zone(struct advice *a, const struct reg_service *s)
 {
-    const struct slice value = reg_map_value(s->meta, ZONE_AWARE_KEY);
     const struct reg_node no_node = {.name = {NULL, 0}};
-    if (!zone_instance_opts_in(s)) {
-        if (value.len > 0 && !slice_is(value, "false")) {
-            say(a, "Meta " ZONE_AWARE_KEY " \"%s\" has no effect: use true or false",
-                show(value).text);
-        }
-    } else if (s->origin == REG_ORIGIN_CLUSTER && zone_of_instance(s, &no_node).len == 0) {
+    judge_boolean(a, s, ZONE_AWARE_KEY);
+    if (zone_instance_opts_in(s) && s->origin == REG_ORIGIN_CLUSTER &&
+        zone_of_instance(s, &no_node).len == 0) {
         say(a,
             "This zone-aware instance has no zone of its own and uses the zone of its owning "
             "server, which can change: set Locality.Zone or Meta zone");
@@ -133,6 +138,7 @@ void advise_meta(struct advice *a, const struct reg_service *s)
         say(a, "Meta " REG_CONNECTION_WATCH_KEY " \"%s\" has no effect: use true or false",
             show(reg_map_value(s->meta, REG_CONNECTION_WATCH_KEY)).text);
     }
+    judge_boolean(a, s, FAIL_OPEN_KEY);
     judge_zone(a, s);
 }
 

@@ -23,6 +23,7 @@ static const char *const features[] = {
     "Instances that stop passing after their process is killed",
     "Protection of routes that covers strip, rewrite, fallback instances and discovery",
     "Routes that another service cannot take, and that outlive their last instance",
+    "Gateways that keep their instances when all checks fail",
 };
 
 static void upgrade_put_features(struct json *j, bool is_pending)

@@ -12,7 +12,7 @@
 #include "registry/history/changelog.h"
 #include "registry/ports.h"
 #include "registry/query/visibility.h"
-#include "registry/selection/candidate.h"
+#include "registry/selection/last_resort.h"
 #include "registry/zones/zone.h"
 
 /* It limits the time that one source takes from the other sources of its thread. */
@@ -106,6 +106,7 @@ bool xds_instances_read(struct xds_instances *out, struct reg_reader *rd, struct
     struct reg_iter all;
     struct reg_service service;
     bool has_memory = true;
+    last_resort_for_lookups(rd, target.service, &reader.last_resort);
     reg_instances(rd, &all, target.service);
     while (has_memory && reg_instances_next(&all, &service)) {
         has_memory = assignment_read_instance(out, &reader, &service);

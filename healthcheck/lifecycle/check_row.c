@@ -29,7 +29,10 @@ static enum check_output_kind row_output_kind(struct slice output)
 struct check_report check_report_of(enum reg_status status, struct slice output)
 {
     return (struct check_report){
-        .status = status, .output_kind = row_output_kind(output), .output_hash = hash64(0, output)};
+        .status = status,
+        .output_kind = row_output_kind(output),
+        .output_hash = hash64(0, output),
+        .failure = status == REG_PASSING ? FAILURE_UNMARKED : check_failure_of_output(output)};
 }
 
 struct check_write_event check_row_write_event(const struct check_row *row)

@@ -19,7 +19,8 @@
 /* A confirmation of the owner is valid for this time. Clients send one each second after a failure.
  */
 #define OWNER_SEEN_NS (1500 * MS_NS)
-/* It is valid for longer if it creates the check, or follows a success, which is then repeated. */
+/* It is valid for longer if it creates the check, follows a success, which is then repeated, or
+ * arrives while the target responds with errors. */
 #define OWNER_TRUSTED_NS (12000 * MS_NS)
 /* A check stays healthy for this time without one. Clients send one at least every 10 s. */
 #define OWNER_SILENCE_NS (55000 * MS_NS)
@@ -359,7 +360,8 @@ static void probes_measure_silence(struct step *step)
 static void probes_see_owner(struct step *step)
 {
     struct check_state *state = step->state;
-    const uint64_t valid_ns = state->owner.is_awaited ? OWNER_TRUSTED_NS : OWNER_SEEN_NS;
+    const uint64_t valid_ns =
+        state->owner.is_awaited || state->probe.is_responding ? OWNER_TRUSTED_NS : OWNER_SEEN_NS;
     state->owner.seen_until_ns = MAX(state->owner.seen_until_ns, step->context->now_ns + valid_ns);
     state->owner.silent_since_ns = 0;
     state->owner.is_expected = true;
@@ -372,6 +374,15 @@ static void probes_see_owner(struct step *step)
     }
 }
 
+/* Any other failure may be the program's exit, after which earlier confirmations prove nothing. */
+static void probes_note_failure(struct check_state *state, bool is_error_response)
+{
+    if (state->probe.is_responding && !is_error_response) {
+        state->owner.seen_until_ns = 0;
+    }
+    state->probe.is_responding = is_error_response;
+}
+
 static void probes_count_result(struct step *step)
 {
     struct check_state *state = step->state;
@@ -380,6 +391,9 @@ static void probes_count_result(struct step *step)
     const bool lacks_owner = probes_lack_owner(step);
     enum reg_status status;
     state->probe.was_dropped = false;
+    if (step->event->status == REG_CRITICAL) {
+        probes_note_failure(state, step->event->is_error_response);
+    }
     if (!hc_threshold_step(&state->probe.threshold, step->event->status, &status)) {
         return;
     }
@@ -393,7 +407,8 @@ static void probes_count_result(struct step *step)
     state->owner.is_awaited = false;
     status = lacks_owner ? REG_CRITICAL : status; /* the thresholds can make a failure a warning */
     step_publish(step, status, CHECK_PUBLISH_OUTPUT);
-    if (state->probe.extra.is_provisional) { /* a short restart must not deregister the instance */
+    /* Neither a short restart nor a failed dependency must deregister the instance. */
+    if (state->probe.extra.is_provisional || step->event->is_error_response) {
         countdown_stop(state);
     }
     if (status == REG_CRITICAL) {
@@ -456,6 +471,7 @@ static void step_probed(struct step *step)
             break;
         case CHECK_OWNER_LEFT:
             state->owner.seen_until_ns = 0;
+            state->probe.is_responding = false;
             step_publish(step, REG_CRITICAL, CHECK_PUBLISH_OUTPUT);
             break;
         default:

@@ -89,7 +89,8 @@ struct check_event {
     uint64_t duration_ns;   /* of a probe */
     bool was_silent;  /* a connection has ended by the host timeout, but the host is not lost */
     bool needs_owner; /* a successful result applies only after a recent CHECK_OWNER_SEEN */
-    bool is_owner_cut_off; /* a fault of the registry may have prevented that confirmation */
+    bool is_error_response; /* the result is a response with 5xx or NOT_SERVING */
+    bool is_owner_cut_off;  /* a fault of the registry may have prevented that confirmation */
     struct hc_probe_outcome outcome;
     struct check_start start;
 };
@@ -137,6 +138,7 @@ struct check_state {
         bool is_urgent;     /* the check has moved or has a placeholder, and no probe has ended */
         bool was_discarded; /* the last result was discarded because of a stall */
         bool was_dropped;   /* a new definition has canceled a probe since the last result */
+        bool is_responding; /* the last failure was an error response, so the program runs */
     } probe;
     struct { /* the sums of the context when the deadline was last set or extended */
         uint64_t stalled_ns;

@@ -37,8 +37,10 @@ bool check_write_is_due(const struct check_write *write)
     if (write->is_store_unknown || write->newest.status != write->stored.status) {
         return true;
     }
+    /* The last resort depends on the worst failure, and gateways must learn of a refusal. */
     return write_has_new_output(write) &&
-           (write->is_output_due || write->writes_every_output || write_lacks_reason(write));
+           (write->is_output_due || write->writes_every_output || write_lacks_reason(write) ||
+            write->newest.failure > write->stored.failure);
 }
 
 bool check_write_is_outdated(const struct check_write *write)
@@ -126,6 +128,7 @@ static void write_take_row(struct write_step *step, const struct check_report *r
     if (!write->has_text) { /* the store had the only copy of the newest output */
         write->newest.output_kind = row->output_kind;
         write->newest.output_hash = row->output_hash;
+        write->newest.failure = row->failure;
     }
     if (!write->has_text || write_is_stored(write)) {
         write_replace_text(step);

@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "registry/model.h"
+#include "registry/check_failure.h"
 
 enum check_output_kind {
     CHECK_OUTPUT_RESULT,
@@ -25,6 +25,7 @@ struct check_report {
     enum reg_status status;
     enum check_output_kind output_kind;
     uint64_t output_hash;
+    enum check_failure failure; /* FAILURE_UNMARKED while it passes */
 };
 
 enum check_write_phase {

@@ -69,6 +69,7 @@ void cache_adopt_check(struct reg_check *owned,
     struct reg_since since = reg_since_of(&local);
     if (remote->since.len > 0 && slice_eq(remote->status, owned->status)) {
         since.ms = reg_since_of(remote).ms;
+        since.failure = reg_since_of(remote).failure;
     }
     owned->since = cache_stamp(local, since, room);
     owned->create_index = remote->create_index;
@@ -84,7 +85,7 @@ static void cache_settle_check(struct reg *r, struct slice id, struct previous_c
         check.modify_index == r->state.index) {
         char room[CACHE_STAMP_SIZE];
         struct reg_check local = check;
-        struct reg_since since = {r->state.index, clock_wall_ns() / 1000000};
+        struct reg_since since = {.index = r->state.index, .ms = clock_wall_ns() / 1000000};
         if (previous.shown_modify != 0) {
             since = previous.status == reg_status_of(check.status) ? previous.since : since;
             local.create_index = previous.local_create;

@@ -33,7 +33,7 @@ void pending_mark(const struct reg *r,
     c->status = SLICE_LIT("critical");
     c->output = SLICE_LIT(REG_PENDING_OUTPUT);
     c->modify_index = index;
-    reg_since_set(c, (struct reg_since){index, r->wall_ns / 1000000}, since);
+    reg_since_set(c, (struct reg_since){.index = index, .ms = r->wall_ns / 1000000}, since);
 }
 
 static struct slice placeholder_id(struct buf *id, struct slice service_id)

@@ -6,6 +6,7 @@
 #include "registry/acl/acl_object.h"
 #include "registry/catalog/continuity/saved_ttl.h"
 #include "registry/catalog/coord.h"
+#include "registry/catalog/failure_expiry.h"
 #include "registry/catalog/move.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/period.h"
@@ -65,6 +66,8 @@
         .is_leader_only = true) \
     ROW(REG_CMD_SAVE_TTLS, ttls, struct reg_save_ttls, reg_save_ttls_decode, apply_save_ttls, ) \
     ROW(REG_CMD_PERIOD, period, struct reg_period, reg_period_decode, apply_period, ) \
+    ROW(REG_CMD_EXPIRE_FAILURES, failures, struct reg_expire_failures, reg_expire_failures_decode, \
+        apply_expire_failures, .is_leader_only = true) \
     ROW(REG_CMD_UNCLAIM, unclaim, struct reg_unclaim, reg_unclaim_decode, apply_unclaim, ) \
     ROW(REG_CMD_AUTOPILOT, autopilot, struct reg_autopilot_op, reg_autopilot_op_decode, \
         apply_autopilot, ) \

@@ -304,8 +304,9 @@ enum reg_status rows_instance_status(struct reg *r, struct slice node, struct sl
     enum reg_status worst = REG_PASSING;
     rows_instance_check_ids(r, node, id, &ids);
     for (struct rd it = rd_of(buf_slice(&ids)); worst != REG_CRITICAL && rd_left(&it) > 0;) {
-        const enum reg_status status =
-            rows_find_check(r, node, rd_bytes(&it), &c) ? reg_status_of(c.status) : REG_CRITICAL;
+        const enum reg_status status = !rows_find_check(r, node, rd_bytes(&it), &c) ? REG_CRITICAL
+                                       : reg_since_of(&c).failure != 0              ? REG_WARNING
+                                                                       : reg_status_of(c.status);
         worst = status != REG_PASSING ? status : worst;
     }
     buf_fini(&ids);

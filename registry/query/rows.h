@@ -14,7 +14,8 @@ bool rows_find_service(struct reg *r, struct slice node, struct slice id, struct
 bool rows_find_check(struct reg *r, struct slice node, struct slice id, struct reg_check *out);
 /* Returns true if all checks of the instance @id pass. It ignores the checks of the node. */
 bool rows_instance_passes(struct reg *r, struct slice node, struct slice id);
-/* Returns the worst status among those checks. */
+/* Returns the worst status among those checks. A critical check with a stored failure counts as a
+ * warning, because the last resort can send requests to its instance. */
 enum reg_status rows_instance_status(struct reg *r, struct slice node, struct slice id);
 /* These work in any transaction, including a reader's. */
 bool rows_get_node(struct tx *tx, struct slice name, struct reg_node *out);

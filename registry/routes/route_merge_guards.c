@@ -1,5 +1,6 @@
 /* A guard is added once one of its instances is not critical, and stays until they are
- * deregistered. A deployment that never becomes healthy thus changes no route. */
+ * deregistered. A deployment that never becomes healthy thus changes no route. An instance that
+ * the last resort can use is not critical here; see rows_instance_status(). */
 #include "registry/routes/route_merge_guards.h"
 
 #include <stdio.h>

@@ -1,17 +1,41 @@
 #include "registry/selection/candidate.h"
 
+#include <sys/param.h>
+
 #include "registry/catalog/warmup.h"
+#include "registry/check_failure.h"
 #include "registry/zones/zone.h"
 
-/* Returns the worst status among @worst and the checks of @checks, and ends that iteration. */
-static enum reg_status candidate_worst_status(struct reg_iter *checks, enum reg_status worst)
+static enum health_group candidate_group_of(const struct reg_check *check, enum reg_status status)
+{
+    if (status != REG_CRITICAL) {
+        return status == REG_WARNING && !check_warns_of_refusal(check) ? HEALTH_WARNING
+                                                                       : HEALTH_UNUSABLE;
+    }
+    const enum check_failure failure = reg_since_of(check).failure;
+    return failure == FAILURE_RESPONSE  ? HEALTH_RESPONDING
+           : failure == FAILURE_SILENCE ? HEALTH_SILENT
+                                        : HEALTH_UNUSABLE;
+}
+
+/* Returns the worst status among @worst and the checks of @checks, and ends that iteration. It
+ * also raises @group to the worst group. */
+static enum reg_status candidate_worst_status(struct reg_iter *checks,
+                                              enum reg_status worst,
+                                              enum health_group *group)
 {
     struct reg_check check;
-    while (worst != REG_CRITICAL && reg_checks_next(checks, &check)) {
+    while ((worst != REG_CRITICAL || *group != HEALTH_UNUSABLE) &&
+           reg_checks_next(checks, &check)) {
         const enum reg_status status = reg_status_of(check.status);
-        if (status == REG_CRITICAL || status == REG_STATUS_OTHER || worst == REG_PASSING) {
+        if (status == REG_PASSING) {
+            continue;
+        }
+        if (worst != REG_CRITICAL && (status != REG_WARNING || worst == REG_PASSING)) {
             worst = status;
         }
+        const enum health_group own = candidate_group_of(&check, status);
+        *group = MAX(*group, own);
     }
     reg_iter_end(checks);
     return worst;
@@ -29,7 +53,8 @@ static bool candidate_read_node(struct candidate_reader *reader, const struct re
     if (reader->has_node) {
         struct reg_iter checks;
         reg_lookup_checks(reader->rd, &checks, instance, true);
-        reader->node_status = candidate_worst_status(&checks, REG_PASSING);
+        reader->node_group = HEALTH_PASSING;
+        reader->node_status = candidate_worst_status(&checks, REG_PASSING, &reader->node_group);
     }
     return reader->has_node;
 }
@@ -53,13 +78,20 @@ bool candidate_read(struct candidate_reader *reader,
     }
     struct reg_iter checks;
     reg_lookup_checks(reader->rd, &checks, instance, false);
-    const enum reg_status status = candidate_worst_status(&checks, reader->node_status);
+    enum health_group group = reader->node_group;
+    const enum reg_status status = candidate_worst_status(&checks, reader->node_status, &group);
+    if (group > HEALTH_WARNING && slice_is(reg_map_value(instance->meta, FAIL_OPEN_KEY), "false")) {
+        group = HEALTH_UNUSABLE;
+    }
     *out = (struct candidate){.node = &reader->node,
                               .status = status,
+                              .group = group,
                               .member = {.tags = instance->tags,
                                          .weight = candidate_weight(instance, status),
                                          .warmup_step = reg_warmup_step(reader->rd, instance)}};
-    return !reg_status_bars(status, only_passing);
+    const struct last_resort *last_resort = &reader->last_resort;
+    return !reg_status_bars(status, only_passing) ||
+           (group == last_resort->group && !route_split_bars(&last_resort->split, instance->tags));
 }
 
 void candidate_read_zone(struct candidate *candidate, const struct reg_service *instance)

@@ -8,26 +8,48 @@
 #include "base/net/host.h"
 #include "registry/selection/selection.h"
 
+#define FAIL_OPEN_KEY "fail-open" /* in the metadata of an instance */
+
+/* The groups of the last resort (last_resort.h), in their order. */
+enum health_group {
+    HEALTH_PASSING,
+    HEALTH_WARNING,
+    HEALTH_RESPONDING, /* it has passed, and has since failed only with 5xx or NOT_SERVING */
+    HEALTH_SILENT,     /* the same, but also by a timeout, an expired TTL or a lost agent */
+    HEALTH_UNUSABLE,
+    HEALTH_GROUPS
+};
+
+/* The unhealthy instances that a caller receives: those of @group to which @split gives a share. */
+struct last_resort {
+    enum health_group group; /* HEALTH_PASSING: none */
+    struct route_split split;
+};
+
 /* Reads a node and its checks once for a run of instances on that node. Initialize it with zeros
  * and the reader. */
 struct candidate_reader {
     struct reg_reader *rd;
+    struct last_resort last_resort; /* of the service; the caller can set it */
     /* Private. */
     bool has_node;
     bool is_owned; /* the cluster owns the instance, so only the node's liveness applies */
     struct reg_node node;
     enum reg_status node_status;
+    enum health_group node_group;
 };
 
 struct candidate {
     const struct reg_node *node; /* valid until the next read; NULL if it is hidden */
     enum reg_status status;      /* the worst of its checks */
+    enum health_group group;
     struct selection_member member;
 };
 
 /* Reads the health of @instance. Returns false if its node is hidden, or if its health excludes it:
- * a critical check always does, and with @only_passing any check that does not pass. @out describes
- * an unhealthy instance too. The zone of the member stays empty; see candidate_read_zone(). */
+ * a critical check does, and with @only_passing any check that does not pass, unless the instance
+ * is in the reader's last resort. @out describes an unhealthy instance too. The zone of the member
+ * stays empty; see candidate_read_zone(). */
 bool candidate_read(struct candidate_reader *reader,
                     const struct reg_service *instance,
                     bool only_passing,

@@ -2,7 +2,7 @@
  *
  * Gateways, DNS, health queries, xDS and `explain` all use this module. The steps have one order:
  *
- *  1. ACLs and health remove instances (candidate.h).
+ *  1. ACLs and health remove instances (candidate.h), apart from a last resort (last_resort.h).
  *  2. The request removes those without its tags, its port or its address family.
  *  3. The traffic split divides the remaining candidates into groups, and gives each a share.
  *  4. The zone rule applies within each group.

@@ -6,6 +6,7 @@
 #include "base/err.h"
 #include "registry/batch.h"
 #include "registry/catalog/continuity/saved_ttl.h"
+#include "registry/catalog/failure_expiry.h"
 #include "registry/catalog/move.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/period.h"
@@ -90,6 +91,13 @@ static void try_one(uint8_t type, struct slice body)
             struct reg_period period;
             if (reg_period_decode(body, &period) == 0) {
                 reg_command_period(&again, &period);
+            }
+            break;
+        }
+        case REG_CMD_EXPIRE_FAILURES: {
+            struct reg_expire_failures failures;
+            if (reg_expire_failures_decode(body, &failures) == 0) {
+                reg_command_expire_failures(&again, &failures);
             }
             break;
         }

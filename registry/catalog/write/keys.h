@@ -30,6 +30,7 @@ struct check_change {
     const struct reg_check *before;
     const struct reg_check *after;
     enum change_cause cause;
+    bool expires_failure; /* the rows are equal, and the new one loses reg_since.failure */
     /* The name of each row's instance, or empty if it has none. The copy in the row can be
      * outdated. The writer sets these. */
     struct slice instance_before;

@@ -6,6 +6,8 @@
 
 #include "registry/catalog/write/announce.h"
 #include "registry/catalog/write/rows.h"
+#include "registry/check_failure.h"
+#include "registry/feature.h"
 
 /* Announces all keys but the early ones. */
 static void writer_announce(struct reg *r, const struct watch_keys *keys)
@@ -106,9 +108,14 @@ static void writer_stamp_check(const struct reg *r,
     } else {
         check->since = slice_of(NULL, 0);
         const struct reg_check *before = change->before;
-        const struct reg_since now = {r->state.index, r->wall_ns / 1000000};
+        const struct reg_since now = {.index = r->state.index, .ms = r->wall_ns / 1000000};
         const bool same_status = before != NULL && slice_eq(before->status, check->status);
         since = same_status ? reg_since_of(before) : now;
+        const bool marks_failure = r->cache == NULL && /* a client agent copies the servers' mark */
+                                   r->feature_version >= FEATURE_LAST_RESORT &&
+                                   !change->expires_failure;
+        since.failure =
+            (uint8_t)(marks_failure ? check_failure_after(before, check) : FAILURE_UNMARKED);
     }
     check->modify_index = r->state.index;
     if (since.index != 0) {
@@ -164,7 +171,7 @@ static void writer_find_instances(struct reg *r, struct check_change *change)
 
 static bool writer_apply_check(struct reg *r, struct check_change change)
 {
-    if (change.before != NULL && change.after != NULL &&
+    if (change.before != NULL && change.after != NULL && !change.expires_failure &&
         reg_check_same(change.before, change.after)) {
         return false;
     }

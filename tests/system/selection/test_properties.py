@@ -33,6 +33,13 @@ TAGS = ("v1", "v2", "v3", "V3")
 CALLER_ZONE = "a"
 IDS = [f"{zone}{number}" for zone in "abc" for number in range(1, 5)]
 HIDDEN = {"a4", "c4"}
+OUTPUTS = {
+    "passing": ("passing", "HTTP GET http://web/: 200 OK Output: "),
+    "warning": ("warning", "HTTP GET http://web/: 429 Too Many Requests Output: "),
+    "responding": ("critical", "HTTP GET http://web/: 503 Service Unavailable Output: "),
+    "silent": ("critical", 'Get "http://web/": context deadline exceeded'),
+    "refused": ("critical", 'Get "http://web/": dial tcp 10.0.0.1:80: connect: connection refused'),
+}
 STEPS, LOOKUPS, PICKS = 60, 400, 2000
 RULES = 'service_prefix "" { policy = "read" }\nnode_prefix "" { policy = "read" }\n' + "".join(
     f'node "web-{name}" {{ policy = "deny" }}\n' for name in HIDDEN
@@ -122,6 +129,24 @@ class World:
             Weights={"Passing": each.passing_weight, "Warning": 1},
         )
 
+    def fail_instances(self, meta):
+        """Replace all instances with some that have passed, most of which then fail."""
+        for name in self.instances:
+            self.node.put("/v1/catalog/deregister", {"Node": f"web-{name}"})
+        self.instances = {}
+        kinds = self.rng.sample(sorted(OUTPUTS), 2)
+        for name in self.rng.sample(IDS, self.rng.randint(1, 5)):
+            tags = tuple(self.rng.sample(TAGS, self.rng.choice((0, 1, 1))))
+            kind = self.rng.choice(kinds)
+            self.instances[name] = Instance(name, tags, kind, 1, False, False)
+            for status, output in (OUTPUTS["passing"], OUTPUTS[kind]):
+                check = {"CheckID": "c", "ServiceID": name, "Type": "http", "Name": "c"}
+                host = {"Check": check | {"Status": status, "Output": output}}
+                register(self.node, name, host=host, meta=meta, Port=IDS.index(name) + 1, Tags=tags)
+
+    def is_barred(self, instance):
+        return next((share == 0 for t, share in self.split.items() if t in instance.tags), False)
+
     def change_split(self):
         tags = self.rng.sample(TAGS, self.rng.randint(0, 3))
         cuts = sorted(self.rng.choice((0, 5, 30, 50, 100)) for _ in tags[1:])
@@ -177,17 +202,54 @@ def check_xds(node, open_streams, *tiers):
         wait_for_xds(stream, xds_portions, expected)
 
 
-@pytest.mark.parametrize("only_passing", [True, False])
-def test_all_callers_get_the_same_instances_and_shares(server, client_agent, seed, only_passing):
+def last_resort(world):
+    """Return the groups of the first kind of instances that has a share."""
+    silent = world.select("silent", by_zone=False)
+    has_enough = sum(
+        each.status == "silent" and each.id not in HIDDEN and not world.is_barred(each)
+        for each in world.instances.values()
+    ) >= 2
+    kinds = (world.select(kind, by_zone=False) for kind in ("passing", "warning", "responding"))
+    return next(filter(None, kinds), silent if has_enough else [])
+
+
+def start_cluster(server, client_agent, only_passing):
     config = {"locality": {"zone": CALLER_ZONE}, "dns_config": {"only_passing": only_passing}}
     node = server(acl=True, config=with_xds(config))
     node.put("/v1/acl/policy", {"Name": "callers", "Rules": RULES})
     anonymous = "/v1/acl/token/00000000-0000-0000-0000-000000000002"
     node.put(anonymous, {"Policies": [{"Name": "callers"}]})
     node.put("/v1/routes/service/web/main", "/web/*")
-    world = World(node, random.Random(f"{seed}-{only_passing}"))
     agent_config = with_xds({"acl": {"tokens": {"agent": node.token}}})
-    agent = client_agent([node], acl=True, config=agent_config)
+    return node, client_agent([node], acl=True, config=agent_config)
+
+
+def test_all_callers_agree_on_the_last_resort(server, client_agent, seed):
+    """Each step registers all instances again, so that no failure is old enough to expire."""
+    node, agent = start_cluster(server, client_agent, only_passing=True)
+    world = World(node, random.Random(seed))
+    with contextlib.ExitStack() as stack:
+        client = Client(node.http_address)
+        stack.callback(client.library.rollcall_free, client.handle)
+        streams = [stack.enter_context(XdsConnection(each)).stream() for each in (node, agent)]
+        for step in range(STEPS // 2):
+            fails_open = step % 2 == 0
+            world.fail_instances({"fail-open": "true"} if fails_open else {})
+            world.change_split()
+            print(step, world.split, world.instances)
+            check_gateway(node, portions(last_resort(world)))
+            groups = last_resort(world) if fails_open else world.select("passing")
+            rows = node.get("/v1/health/service/web?passing", token=None)
+            assert set(ids(rows).split()) == set(portions(groups))
+            check_dns(node, groups)
+            check_library(client, portions(groups or world.select("warning")))
+            check_xds(node, streams, portions(groups))
+
+
+@pytest.mark.parametrize("only_passing", [True, False])
+def test_all_callers_get_the_same_instances_and_shares(server, client_agent, seed, only_passing):
+    node, agent = start_cluster(server, client_agent, only_passing)
+    world = World(node, random.Random(f"{seed}-{only_passing}"))
     with contextlib.ExitStack() as stack:
         client = Client(node.http_address)
         stack.callback(client.library.rollcall_free, client.handle)
@@ -203,7 +265,7 @@ def test_all_callers_get_the_same_instances_and_shares(server, client_agent, see
                 world.change_split()
             print(step, world.split, world.instances)
             passing = portions(world.select("passing"))
-            check_gateway(node, passing)
+            check_gateway(node, passing or portions(world.select("warning")))
             rows = node.get("/v1/health/service/web?passing", token=None)
             assert set(ids(rows).split()) == set(passing)
             check_dns(node, world.select("passing", *([] if only_passing else ["warning"])))

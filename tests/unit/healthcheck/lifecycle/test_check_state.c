@@ -445,6 +445,46 @@ static void a_confirmation_during_a_failure_is_valid_only_briefly(void **unused)
     }
 }
 
+static void send_error_response(void)
+{
+    const struct check_event event = {.kind = CHECK_RESULT,
+                                      .status = REG_CRITICAL,
+                                      .needs_owner = true,
+                                      .is_error_response = true};
+    (void)check_step(&check, &event, &context);
+}
+
+static void error_responses_stop_the_countdown(void **unused)
+{
+    (void)unused;
+    enter(CHECK_WAITING);
+    send(CHECK_RESULT, REG_CRITICAL);
+    context.now_ns += DEREGISTER_AFTER - SECOND;
+    send_error_response();
+    context.now_ns += 10 * DEREGISTER_AFTER;
+    assert_false(check_deregistration_is_due(&check, no_downtime, &context));
+    send(CHECK_RESULT, REG_CRITICAL);
+    assert_false(check_deregistration_is_due(&check, no_downtime, &context));
+    context.now_ns += DEREGISTER_AFTER + SECOND;
+    assert_true(check_deregistration_is_due(&check, no_downtime, &context));
+}
+
+static void a_confirmation_lasts_while_the_target_responds(void **unused)
+{
+    (void)unused;
+    for (int is_refused = 0; is_refused <= 1; is_refused++) {
+        enter(CHECK_WAITING);
+        send_error_response();
+        send(CHECK_OWNER_SEEN, REG_PASSING);
+        if (is_refused) {
+            send_owned(CHECK_RESULT, REG_CRITICAL);
+        }
+        context.now_ns += 10 * SECOND;
+        send_owned(CHECK_RESULT, REG_PASSING);
+        assert_int_equal(check.status, is_refused ? REG_CRITICAL : REG_PASSING);
+    }
+}
+
 static void only_the_start_after_a_registration_confirms_the_owner(void **unused)
 {
     (void)unused;
@@ -543,6 +583,8 @@ int main(void)
         cmocka_unit_test(a_saved_ttl_continues),
         cmocka_unit_test(a_failure_ends_only_after_a_recent_confirmation_of_the_owner),
         cmocka_unit_test(a_confirmation_during_a_failure_is_valid_only_briefly),
+        cmocka_unit_test(error_responses_stop_the_countdown),
+        cmocka_unit_test(a_confirmation_lasts_while_the_target_responds),
         cmocka_unit_test(only_the_start_after_a_registration_confirms_the_owner),
         cmocka_unit_test(thresholds_cause_no_warning_without_the_owner),
         cmocka_unit_test(a_healthy_check_fails_after_a_minute_without_its_owner),

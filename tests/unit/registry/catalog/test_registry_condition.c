@@ -140,7 +140,7 @@ static void test_check_without_a_result(void **state)
                               .notes = SLICE_LIT("the notes"),
                               .create_index = 5,
                               .modify_index = 7};
-        reg_since_set(&c, (struct reg_since){cases[i].status_index, 1000}, since);
+        reg_since_set(&c, (struct reg_since){.index = cases[i].status_index, .ms = 1000}, since);
         if (!slice_is(reg_check_line(&c), cases[i].line)) {
             fail_msg("case %zu", i);
         }

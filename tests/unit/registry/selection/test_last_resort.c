@@ -1,0 +1,204 @@
+/* The groups of the last resort, and the expiry of stored failures. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "registry/selection/last_resort.h"
+#include "registry/selection/last_resort_expiry.h"
+#include "tests/support/store.h"
+
+#define OK "HTTP GET http://web/: 200 OK Output: "
+#define ERROR "HTTP GET http://web/: 503 Service Unavailable Output: connect: connection refused"
+#define NOT_FOUND "HTTP GET http://web/: 404 Not Found Output: i/o timeout"
+#define TIMEOUT "Get \"http://web/\": context deadline exceeded"
+#define REFUSED "Get \"http://web/\": dial tcp 10.0.0.1:80: connect: connection refused"
+
+enum { MINUTE_MS = 60 * 1000, RESULTS_MAX = 4 };
+
+static struct test_store store;
+static int64_t now_ms;
+
+static int setup(void **unused)
+{
+    (void)unused;
+    now_ms = 1800000000000;
+    test_store_open(&store);
+    (void)test_node(&store, "n", "10.0.0.1");
+    (void)test_service(&store, "n", "a", "web", "10.1.0.1", 80, NULL, NULL);
+    (void)test_service(&store, "n", "b", "web", "10.1.0.2", 80, NULL, NULL);
+    return 0;
+}
+
+static int teardown(void **unused)
+{
+    (void)unused;
+    test_store_close(&store);
+    return 0;
+}
+
+/* The check has the ID of its instance. Without an instance, it is the node's serfHealth. */
+static void report(const char *instance, const char *type, const char *status, const char *output)
+{
+    struct buf command = BUF_INIT;
+    const struct reg_check check = {.check_id = slice_str(*instance ? instance : "serfHealth"),
+                                    .name = SLICE_LIT("check"),
+                                    .service_id = slice_str(instance),
+                                    .type = slice_str(type),
+                                    .status = slice_str(status),
+                                    .output = slice_str(output)};
+    const struct reg_register registration = {
+        .node = {.name = SLICE_LIT("n")}, .checks = &check, .n_checks = 1};
+    reg_command_register(&command, &registration);
+    assert_int_equal(test_store_apply(&store, &command, now_ms * 1000000).status, 0);
+    buf_fini(&command);
+}
+
+static void fail_after_passing(const char *instance, const char *output)
+{
+    report(instance, "http", "passing", OK);
+    report(instance, "http", "critical", output);
+}
+
+static enum health_group group_of(const char *id)
+{
+    struct candidate_reader reader = {.rd = store.rd};
+    struct candidate candidate;
+    struct reg_service instance;
+    reg_read_begin(store.rd);
+    assert_true(reg_service_find(store.rd, SLICE_LIT("n"), slice_str(id), &instance));
+    (void)candidate_read(&reader, &instance, true, &candidate);
+    reg_read_end(store.rd);
+    return candidate.group;
+}
+
+static enum health_group group_in_use(void)
+{
+    struct last_resort last_resort;
+    reg_read_begin(store.rd);
+    last_resort_for_gateways(store.rd, SLICE_LIT("web"), &last_resort);
+    reg_read_end(store.rd);
+    return last_resort.group;
+}
+
+/* Lets @ms pass, and then does the leader's work. */
+static void wait_ms(int64_t ms)
+{
+    struct buf command = BUF_INIT;
+    now_ms += ms;
+    reg_read_begin(store.rd);
+    const bool is_due = last_resort_expiry_command(store.rd, UINT64_MAX, now_ms, &command);
+    reg_read_end(store.rd);
+    if (is_due) {
+        assert_true(test_store_apply(&store, &command, now_ms * 1000000).changed);
+    }
+    buf_fini(&command);
+}
+
+static void the_worst_failure_since_the_last_success_decides(void **unused)
+{
+    (void)unused;
+    static const struct {
+        const char *type;
+        const char *results[RESULTS_MAX][2];
+        enum health_group group;
+    } cases[] = {
+        {"http", {{"critical", ""}, {"critical", ERROR}}, HEALTH_UNUSABLE},
+        {"http", {{"passing", OK}, {"critical", ERROR}}, HEALTH_RESPONDING},
+        {"http", {{"passing", OK}, {"critical", NOT_FOUND}}, HEALTH_UNUSABLE},
+        {"http", {{"passing", OK}, {"critical", TIMEOUT}, {"critical", ERROR}}, HEALTH_SILENT},
+        {"http", {{"passing", OK}, {"critical", REFUSED}, {"critical", ERROR}}, HEALTH_UNUSABLE},
+        {"http", {{"passing", OK}, {"critical", ERROR}, {"critical", REFUSED}}, HEALTH_UNUSABLE},
+        {"http", {{"critical", REFUSED}, {"passing", OK}, {"critical", ERROR}}, HEALTH_RESPONDING},
+        {"http", {{"passing", OK}, {"warning", ERROR}}, HEALTH_WARNING},
+        {"http", {{"passing", OK}, {"warning", REFUSED}}, HEALTH_UNUSABLE},
+        {"http", {{"passing", OK}, {"warning", REFUSED}, {"critical", ERROR}}, HEALTH_UNUSABLE},
+        {"grpc",
+         {{"passing", ""}, {"critical", "gRPC web:80 serving status: NOT_SERVING"}},
+         HEALTH_RESPONDING},
+        {"grpc",
+         {{"passing", ""}, {"critical", "gRPC web:80 serving status: SERVICE_UNKNOWN"}},
+         HEALTH_UNUSABLE},
+        {"ttl", {{"passing", ""}, {"critical", "TTL expired"}}, HEALTH_SILENT},
+        {"ttl", {{"passing", ""}, {"critical", ERROR}}, HEALTH_UNUSABLE},
+        {"ttl", {{"passing", ""}, {"critical", ""}, {"critical", "TTL expired"}}, HEALTH_UNUSABLE},
+        {"script", {{"passing", ""}, {"critical", ERROR}}, HEALTH_UNUSABLE},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        for (size_t j = 0; j < RESULTS_MAX && cases[i].results[j][0] != NULL; j++) {
+            report("a", cases[i].type, cases[i].results[j][0], cases[i].results[j][1]);
+        }
+        if (group_of("a") != cases[i].group) {
+            fail_msg("case %zu has the group %d", i, (int)group_of("a"));
+        }
+        (void)test_deregister(&store, "n", NULL, "a");
+    }
+}
+
+static void responding_instances_stay_while_none_passes(void **unused)
+{
+    (void)unused;
+    fail_after_passing("a", ERROR);
+    fail_after_passing("b", ERROR);
+    wait_ms(24 * 60 * MINUTE_MS);
+    report("b", "http", "passing", OK); /* a short success does not expire the others */
+    wait_ms(MINUTE_MS);
+    report("b", "http", "critical", REFUSED);
+    wait_ms(10 * MINUTE_MS);
+    assert_int_equal(group_of("a"), HEALTH_RESPONDING);
+    assert_int_equal(group_in_use(), HEALTH_RESPONDING);
+}
+
+static void a_former_primary_is_no_last_resort(void **unused)
+{
+    (void)unused;
+    fail_after_passing("a", ERROR);
+    report("b", "http", "passing", OK);
+    wait_ms(2 * MINUTE_MS);
+    report("a", "http", "critical", ERROR " and another body");
+    (void)test_deregister(&store, "n", "b", NULL);
+    assert_int_equal(group_in_use(), HEALTH_PASSING);
+}
+
+static void silence_needs_two_instances_and_lasts_an_hour(void **unused)
+{
+    (void)unused;
+    fail_after_passing("a", TIMEOUT);
+    fail_after_passing("b", REFUSED);
+    assert_int_equal(group_in_use(), HEALTH_PASSING);
+    fail_after_passing("b", TIMEOUT);
+    wait_ms(59 * MINUTE_MS);
+    assert_int_equal(group_in_use(), HEALTH_SILENT);
+    wait_ms(MINUTE_MS);
+    assert_int_equal(group_in_use(), HEALTH_PASSING);
+}
+
+static void a_lost_node_is_silent_until_its_address_is_reused(void **unused)
+{
+    (void)unused;
+    report("", "", "passing", "");
+    report("", "", "critical", "Agent not live or unreachable");
+    wait_ms(10 * MINUTE_MS);
+    assert_int_equal(group_in_use(), HEALTH_SILENT);
+    (void)test_node(&store, "newer", "10.0.0.1");
+    wait_ms(1);
+    assert_int_equal(group_in_use(), HEALTH_PASSING);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(the_worst_failure_since_the_last_success_decides, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(responding_instances_stay_while_none_passes, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(a_former_primary_is_no_last_resort, setup, teardown),
+        cmocka_unit_test_setup_teardown(silence_needs_two_instances_and_lasts_an_hour, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(a_lost_node_is_silent_until_its_address_is_reused, setup,
+                                        teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
