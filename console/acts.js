@@ -25,8 +25,8 @@ function rehearse(act, body, round = 0) {
   return me;
 }
 /** Returns the parts of a preview that the user has confirmed. Health changes too often to be one of them. @param {any} dry */
-const confirmedParts = ({ Changes, Risky, Periods = [] }) =>
-  JSON.stringify([Changes, Risky, Periods.map((/** @type {any} */ p) => [p.Period, p.Reason, p.Until, p.Instances, p.Ends])]);
+const confirmedParts = ({ Changes, Warning, Periods = [] }) =>
+  JSON.stringify([Changes, Warning, Periods.map((/** @type {any} */ p) => [p.Period, p.Reason, p.Until, p.Instances, p.Ends])]);
 /**
  * Repeats the preview just before an action. Returns true and closes the dialog if the action can proceed. If another
  * client has changed its effect, the dialog stays open with its inputs, and shows the new preview.
@@ -74,12 +74,11 @@ function preview(dry, error, back) {
   const healthy = dry.HealthyNow
     ? html`Healthy instances: <b>${dry.HealthyNow} → ${left}</b>`
     : 'The service has no healthy instances, so query results do not change.';
-  const routes = dry.Routes > 0 && `, and ${count(dry.Routes, 'route')}`;
-  const hurt = `${left ? 'Consumers that will use the remaining instances' : 'Consumers left without an instance'}: ${names(readers.slice(0, 4), readers.length)}`;
+  const hurt = `${dry.Risky || !left ? 'Affected consumers' : 'Consumers that will use the remaining instances'}: ${names(readers.slice(0, 4), readers.length)}`;
   return html`<div class="preview ${dry.Risky ? 'risky' : ''}">
     <p>${healthy}</p>
     ${periods(dry, 'Existing maintenance continues')}
-    ${readers.length > 0 ? html`<p>${hurt}${routes}.</p>` : left > 0 && html`<p>Clients will use the remaining instances.</p>`}
+    ${readers.length > 0 ? html`<p>${hurt}.</p>` : left > 0 && !dry.Risky && html`<p>Clients will use the remaining instances.</p>`}
     ${lookupScope(dry.Lookups)}
   </div>`;
 }
@@ -133,7 +132,7 @@ function maintenance({ service, ids, node, held = false }) {
     `${verb} for ${what}`,
     html`<form @submit=${submit(send)}>
       ${datacenterLine()}${changedNotice(me)}${!held && why}${current.length > 1 && periodChoice(current, body.Period, me)}${preview(dry, error, held)}
-      ${risky && sureField('No healthy instance will remain.', service, me)}
+      ${risky && sureField(dry.Warning, service, me)}
       <footer>
         ${cancel()}
         <button class="main" disabled=${!dry || (risky && me.sure !== service)}>${verb}</button>
@@ -162,7 +161,7 @@ function deregister({ service, ids, node }) {
     if (told(a, `Deregistered ${what}.`, a.body?.Removed && undo) && !ids) go(['services']);
     stir();
   };
-  const why = dry?.Risky ? 'No healthy instance will remain.' : 'All instances will be removed.';
+  const why = dry?.Warning || 'All instances will be removed.';
   return dialog(
     `Deregister ${what}`,
     html`<form @submit=${submit(send)}>
@@ -215,7 +214,7 @@ export function undoInstances(act, { service, ids, node }, since) {
       restores ? `Restore ${what}` : `${verb} for ${what}`,
       html`<form @submit=${submit(send)}>
         ${datacenterLine()}${changedNotice(me)}${restores && dry ? restoredInstances(dry) : preview(dry, error, false)}
-        ${risky && sureField('No healthy instance will remain.', service, me)}
+        ${risky && sureField(dry.Warning, service, me)}
         <footer>${cancel()}<button class="main" disabled=${!dry?.Changes || (risky && me.sure !== service)}>${verb}</button></footer>
       </form>`,
     );

@@ -31,17 +31,22 @@ function failureTolerance(servers) {
 }
 /**
  * The request names the address, because the ID of a server that has not connected since this server started is unknown.
- * @param {ServerRow} server @param {ServerRow[]} servers
+ * @param {ServerRow} server
  */
-function removeServer({ label, Address }, servers) {
-  const keepsQuorum = failureTolerance(servers.filter((server) => server.Address !== Address)) >= 0;
+async function removeServer({ label, Address }) {
+  const address = encodeURIComponent(Address);
+  const impact = await request('PUT', `x/impact?server=${address}`, {});
+  const { Refusal = '', Backups = [], Services = [] } = impact.status === 200 ? impact.body : {};
+  const title = `Remove ${label}`;
+  if (Refusal) return ask(() => dialog(title, html`<form><p class="bad">${Refusal}</p><footer>${cancel()}</footer></form>`));
+  const warnings = [...Services.map((/** @type {any} */ service) => service.Warning), ...Backups];
   confirmByName({
-    title: `Remove ${label}`,
-    text: `Remove a server only if it will not return. ${keepsQuorum ? 'The remaining servers keep quorum.' : 'The cluster may lose quorum without this server.'}`,
+    title,
+    text: ['Remove a server only if it will not return.', impact.status === 200 ? 'The remaining servers keep quorum.' : '', ...warnings].join(' '),
     name: label,
     verb: 'Remove',
     act: async () => {
-      told(await request('DELETE', `operator/raft/peer?address=${encodeURIComponent(Address)}`), `Removed ${label} from the cluster.`);
+      told(await request('DELETE', `operator/raft/peer?address=${address}`), `Removed ${label} from the cluster.`);
       stir();
     },
   });
@@ -129,7 +134,7 @@ export function serversScreen() {
   const actions = (server) => {
     const notEligible = !(server.Voter && server.Reachable && server.health?.Healthy) && 'Only a healthy voter can become the leader';
     return html`${button('Make leader…', () => transferLeadership(server), blocked || notEligible, 'plain')}
-      ${button('Remove…', () => removeServer(server, rows), blocked, 'plain')}`;
+      ${button('Remove…', () => removeServer(server), blocked, 'plain')}`;
   };
   /** @param {ServerRow} server */
   const row = (server) => html`<tr>

@@ -61,13 +61,12 @@ void problem_exchange_step(struct repl *repl)
     }
 }
 
-/* Returns the state of the server @raft_id if it has responded recently, or NULL. */
+/* Returns the state of the server @raft_id if it has ever responded, or NULL. */
 static const struct problem_peer *problem_exchange_find(struct repl *repl, uint64_t raft_id)
 {
     const struct problem_peer *peers = repl->problem_exchange.peers;
     for (const struct problem_peer *state = peers; state < peers + PEERS_MAX; state++) {
-        if (state->raft_id == raft_id && state->response_ms != 0 &&
-            core_now_ms(repl) < state->response_ms + RESPONSE_LIFETIME_MS) {
+        if (state->raft_id == raft_id && state->response_ms != 0) {
             return state;
         }
     }
@@ -95,11 +94,13 @@ void problem_exchange_judge(struct repl *repl, struct reg_cluster_view *view)
     bool any_has_backups = false;
     for (struct reg_server *server = view->servers; server < view->servers + view->n; server++) {
         const struct problem_peer *state = problem_exchange_find(repl, server->raft_id);
-        const bool has_backups =
+        server->has_backups =
             server->self ? repl->options.has_backups : state != NULL && state->has_backups;
-        server->has_sent_problems = server->self || state != NULL;
-        any_has_backups = any_has_backups || has_backups;
-        if (server->leader && server->has_sent_problems && !has_backups) {
+        server->has_sent_problems =
+            server->self ||
+            (state != NULL && core_now_ms(repl) < state->response_ms + RESPONSE_LIFETIME_MS);
+        any_has_backups = any_has_backups || (server->has_sent_problems && server->has_backups);
+        if (server->leader && server->has_sent_problems && !server->has_backups) {
             leader_without_backups = server;
         }
         if (!server->self && server->status == REG_SERVER_ALIVE && repl->peers != NULL) {

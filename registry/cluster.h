@@ -70,6 +70,7 @@ struct reg_server {
     bool has_report;          /* @required_version is known */
     uint8_t required_version; /* releases with a lower feature version cannot open its data */
     bool has_sent_problems;   /* its recent problems are known (base/log/problems.h) */
+    bool has_backups;         /* it last reported that it has a schedule of snapshots */
 };
 
 /* A problem that a server finds in its view of the cluster. */

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "api/console/consumers.h"
-#include "api/console/service_row.h"
+#include "api/console/impact.h"
 #include "api/endpoints/common.h"
 #include "base/date.h"
 #include "base/net/host.h"
@@ -50,7 +50,7 @@ static void reply_applied(struct api_req *r)
     api_reply_json(r, buf_slice(out));
 }
 
-struct bulk *bulk_begin(struct api_req *r, bool accepts_node)
+struct bulk *bulk_decode(struct api_req *r)
 {
     struct bulk *bulk = api_alloc(r, sizeof *bulk);
     *bulk = (struct bulk){.write = {.unit = "instances", .done = reply_applied},
@@ -67,6 +67,15 @@ struct bulk *bulk_begin(struct api_req *r, bool accepts_node)
         bulk->n_ids++;
     }
     qsort(bulk->ids, bulk->n_ids, sizeof *bulk->ids, slice_order);
+    return bulk;
+}
+
+struct bulk *bulk_begin(struct api_req *r, bool accepts_node)
+{
+    struct bulk *bulk = bulk_decode(r);
+    if (bulk == NULL) {
+        return NULL;
+    }
     const bool is_for_node =
         accepts_node && bulk->in.service.len == 0 &&
         (bulk->in.node.len > 0) != (bulk->in.host.len > 0) &&
@@ -237,6 +246,13 @@ static void write_consumers(struct api_req *r, struct json *j, struct slice serv
     consumers_put_scope(r, j);
 }
 
+static bool preview_removes(struct api_req *r, const struct reg_service *s)
+{
+    const struct bulk *bulk = bulk_of(r);
+    return bulk->effect != NULL && bulk_selects(bulk, s) &&
+           bulk->effect(r, s) == BULK_MAKES_UNHEALTHY;
+}
+
 static void render_preview(struct api_req *r, struct buf *out)
 {
     const struct bulk *bulk = bulk_of(r);
@@ -268,8 +284,9 @@ static void render_preview(struct api_req *r, struct buf *out)
     json_emit(&j, "{Changes:?,HealthyNow:?,HealthyAfter:?", J(changes), J(healthy_now),
               J(healthy_after));
     write_consumers(r, &j, bulk->in.service);
-    json_put_u64(&j, "Routes", healthy_after > 0 ? 0 : service_routes(r, bulk->in.service));
-    json_put_bool(&j, "Risky", healthy_now > 0 && healthy_after == 0);
+    const struct impact impact = impact_of(r, bulk->in.service, preview_removes);
+    json_emit(&j, "Routes:?,Risky:?,Warning:?", J(impact.n_lost_routes),
+              J_BOOL(impact.warning.len > 0), J(impact.warning));
     if (bulk->extend_preview != NULL) {
         bulk->extend_preview(r, &j);
     }

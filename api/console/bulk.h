@@ -58,6 +58,8 @@ static inline struct bulk *bulk_of(const struct api_req *r)
     return container_of(r->user, struct bulk, write);
 }
 
+/* Decodes the request, but does not authorize it. Returns NULL if it has sent an error response. */
+struct bulk *bulk_decode(struct api_req *r);
 /* Decodes and authorizes the request. Returns NULL if it has sent an error response. With
  * @accepts_node, a request with the Period "node" or "agent" may have Node in place of Service, and
  * then needs node:write. It may also have Host, which the caller must authorize. */

@@ -26,5 +26,6 @@ void kv_search_render(struct api_req *r, struct buf *out);
 void maintenance_get(struct api_req *r);
 void maintenance_put(struct api_req *r);
 void deregister_put(struct api_req *r);
+void impact_put(struct api_req *r);
 
 #endif

@@ -1,6 +1,7 @@
 /* Joining, leaving and reloading. Whoever names this server's own address has joined it already. */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
+#include "api/operator/server_removal.h"
 #include "base/net/ip.h"
 
 /* "host", "host:port", "[v6]", "[v6]:port". The port is 0 when there is none. */
@@ -83,6 +84,9 @@ static void on_left(struct api_req *r, void *arg)
 /* The answer comes when the others know that this server is gone, as scripts go on with it. */
 void agent_leave(struct api_req *r)
 {
+    if (r->server->client == NULL && !server_removal_allowed(r, slice_str(r->server->node_id))) {
+        return;
+    }
     struct leaving *w = api_alloc(r, sizeof *w);
     w->server = r->server;
     api_work(r, leave, w, on_left);

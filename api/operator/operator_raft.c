@@ -3,6 +3,7 @@
 
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
+#include "api/operator/server_removal.h"
 #include "base/text/json_emit.h"
 
 static void render_server(struct json *j, const struct reg_server *s)
@@ -108,7 +109,7 @@ static void remove_peer(struct api_req *r, bool by_id, struct slice what)
         api_reply_error(r, 500, "need at least one voter in configuration");
     } else if (r->server->cluster == NULL) {
         reply_no_peer(r, by_id, what);
-    } else {
+    } else if (server_removal_allowed(r, what)) {
         /* Also when it is not in our view, which may be behind: the leader decides. */
         const struct reg_cluster_req q = {
             .op = by_id ? REG_CLUSTER_REMOVE_ID : REG_CLUSTER_REMOVE_ADDRESS, .target = what};

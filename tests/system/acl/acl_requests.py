@@ -169,6 +169,7 @@ class Requests:
             "/v1/session/create": [{"Node": node} for node in self.nodes],
             "/v1/txn": [[each] for each in txn],
             "/v1/x/deregister": undo + acts[:1],
+            "/v1/x/impact": acts[:1],
             "/v1/x/maintenance": acts,
             "/v1/x/snapshot-agents/": [{"Interval": "1h"}],
             "/v3/discovery:": [{}, {"resource_names": state.services}],

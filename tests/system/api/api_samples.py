@@ -228,6 +228,7 @@ def bodies(target, session):
             ),
         ],
         "/v1/x/deregister": [action, {**action, "Undo": True}, {"Node": "n2"}],
+        "/v1/x/impact": [action, {"Node": "n2"}],
         "/v1/x/maintenance": [
             {**action, "Enable": True, "Until": "2099-01-01T00:00:00Z"},
             {"Node": "node1", "Enable": False},

@@ -118,6 +118,25 @@ def test_leadership_is_transferred(cluster_ui, browser):
     ui.wait_text(f"{name} leader, this server")
 
 
+def test_removal_that_would_end_the_quorum_is_refused(cluster_ui, browser):
+    ui = cluster_ui
+    ui.load("#/servers")
+    if ui.refuses("Remove"):
+        return
+    if ui.mode == "healthy":
+        [other] = (server for server in ui.servers.followers() if server is not ui.server)
+        other.kill()
+    wait_statuses(ui, STATUSES["one_down"])
+    leader = ui.server.get("/v1/status/leader")
+    servers = ui.server.get("/v1/status/cluster")["Servers"]
+    [name] = (s["Name"] for s in servers if s["Reachable"] and s["Address"] != leader)
+    browser.wait_idle()
+    browser.click(row_button(name, "Remove"))
+    ui.wait_text(f"Removing {name} would end the quorum", "dialog")
+    assert not browser.run(f"!!{element('dialog button.main')}")
+    ui.assert_no_errors()
+
+
 def test_server_is_removed(cluster_ui, browser):
     ui = cluster_ui
     ui.load("#/servers")

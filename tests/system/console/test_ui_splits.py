@@ -50,6 +50,28 @@ def open_shop(ui):
     return True
 
 
+@pytest.mark.parametrize("lookups", [True, False])
+@pytest.mark.parametrize("action", ["Maintenance", "Deregister"])
+def test_last_instance_with_a_share_needs_a_typed_confirmation(ui, browser, action, lookups):
+    add_instance(ui.server, 1, "stable")
+    add_instance(ui.server, 2, "canary")
+    groups = [{"Tag": "stable", "Weight": 100}, {"Tag": "canary", "Weight": 0}]
+    ui.server.put(PATH, {"Splits": groups, "Lookups": lookups})
+    ui.load("#/service/Shop?i=host-1/Shop-1")
+    if ui.refuses(action, ".detail"):
+        return
+    ui.open_dialog(action, ".detail")
+    callers = "lookups and the route a" if lookups else "the route a"
+    ui.wait_text(f"No healthy instance will remain for {callers} of Shop.", "dialog")
+    ui.wait_text("0% of the traffic split (stable=100 canary=0)", "dialog")
+    assert "will use the remaining" not in browser.run(f"{element('dialog')}.innerText")
+    button = element("dialog button.main")
+    assert browser.run(f"{button}.disabled")
+    ui.fill("dialog input[spellcheck=false]", "Shop")
+    browser.wait(f"!{button}.disabled")
+    ui.assert_no_errors()
+
+
 def test_first_split_has_no_undo_and_a_rollback_has_one(ui, browser):
     add_shop(ui.server)
     if not open_shop(ui):
