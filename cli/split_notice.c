@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/escape.h"
 #include "base/text/shell.h"
 #include "cli/instance.h"
 
@@ -98,21 +97,6 @@ void split_notice_unused(struct cli_call *call, const char *service, const json_
     struct buf *ids = cli_buf(call);
     instance_add_ids(ids, unused);
     (void)cli_error("Warning: %s", split_notice_text(call, service, &split, cli_string(ids)));
-}
-
-void split_notice_outages(struct cli_call *call)
-{
-    const json_t *splits = split_notice_send(cli_get(call, "/v1/routes/splits"));
-    struct buf *text = cli_buf(call);
-    for (size_t i = 0; i < json_array_size(splits); i++) {
-        const char *outage = object_str(json_array_get(splits, i), "Outage");
-        if (outage[0] != '\0') {
-            escape_line(text, "Warning: %s.", outage);
-        }
-    }
-    if (text->len > 0) {
-        (void)cli_error("%.*s", (int)text->len - 1, cli_string(text));
-    }
 }
 
 const char *split_notice_own(struct cli_call *call, const char *service, const json_t *tags)

@@ -20,9 +20,6 @@ const json_t *split_notice_send(struct cli_request *q);
 /* Warns on standard error if the split of @service gives no requests to passing instances among
  * @entries. */
 void split_notice_unused(struct cli_call *call, const char *service, const json_t *entries);
-/* Warns on standard error about each split that leaves a route or the lookups without a usable
- * instance. Call it after the command has taken instances out of lookups. */
-void split_notice_outages(struct cli_call *call);
 
 /* These return the text of a warning about @service, or NULL. The call owns it. */
 

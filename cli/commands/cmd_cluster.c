@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "base/process/reload_signal.h"
+#include "cli/impact.h"
 #include "cli/notice.h"
 
 struct join_values {
@@ -126,6 +127,9 @@ static void force_leave_report(struct cli_call *call, const char *name)
 static int force_leave_run(struct cli_call *call)
 {
     const struct force_values *v = call->values;
+    if (!v->wan) {
+        impact_show_removal(call, call->args[0]);
+    }
     struct cli_request *q = cli_request(call, "PUT", "/v1/agent/force-leave/%s", call->args[0]);
     cli_param_if(q, v->prune, "prune=1");
     cli_param_if(q, v->wan, "wan=1");

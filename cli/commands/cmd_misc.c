@@ -3,7 +3,8 @@
 
 #include "base/encoding.h"
 #include "base/rand.h"
-#include "cli/request.h"
+#include "cli/impact.h"
+#include "cli/terminal.h"
 
 static int info_run(struct cli_call *call)
 {
@@ -58,9 +59,28 @@ const struct cli_command cli_keygen = {
     .run = keygen_run,
 };
 
+struct leave_values {
+    bool force, yes;
+};
+
+static const struct flag leave_flags[] = {
+    {"force", FLAG_BOOL, offsetof(struct leave_values, force), NULL,
+     "Leave even if the remaining servers would have no quorum."},
+    {"yes", FLAG_BOOL, offsetof(struct leave_values, yes), NULL, CLI_YES_HELP},
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
 static int cli_leave_run(struct cli_call *call)
 {
+    const struct leave_values *v = call->values;
+    struct cli_request *impact = impact_request(call, NULL);
+    cli_param_if(impact, true, "leave");
+    (void)impact_show(impact, false); /* it asks in any case */
+    if (!terminal_confirm(v->yes, "Remove the agent from the cluster, and stop it?")) {
+        return 1;
+    }
     struct cli_request *q = cli_request(call, "PUT", "/v1/agent/leave");
+    cli_param_if(q, v->force, "force");
     return cli_send(q, "Error leaving") ? cli_println("Graceful leave complete") : 1;
 }
 
@@ -69,8 +89,13 @@ const struct cli_command cli_leave = {
     .synopsis = "Remove an agent from the cluster and stop it",
     .help =
         "Makes the agent leave its cluster permanently and then shut down gracefully. The node and "
-        "the services of a client agent are removed from the catalog at once.",
+        "the services of a client agent are removed from the catalog at once.\n\n"
+        "The command first shows the effect on callers, and the backups on the agent's host. At a "
+        "terminal, it then asks for confirmation. A server refuses to leave if that would end the "
+        "quorum.",
     .example = "rollcall leave",
+    .flags = leave_flags,
+    .values_size = sizeof(struct leave_values),
     .api = CLI_AGENT_API,
     .run = cli_leave_run,
 };

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/escape.h"
+#include "cli/impact.h"
 #include "cli/show.h"
 #include "cli/table.h"
 
@@ -69,11 +70,14 @@ const struct cli_command cli_operator_raft_list_peers = {
 struct remove_values {
     const char *address;
     const char *id;
+    bool force;
 };
 
 static const struct flag remove_flags[] = {
     {"address", FLAG_STRING, offsetof(struct remove_values, address), "ip:port",
      "Address of the server to remove."},
+    {"force", FLAG_BOOL, offsetof(struct remove_values, force), NULL,
+     "Remove the server even if the remaining servers would have no quorum."},
     {"id", FLAG_STRING, offsetof(struct remove_values, id), "id", "ID of the server to remove."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
@@ -92,7 +96,9 @@ static int remove_peer_run(struct cli_call *call)
     }
     const char *key = address != NULL ? "address" : "id";
     const char *value = address != NULL ? address : id;
+    impact_show_removal(call, value);
     struct cli_request *q = cli_request(call, "DELETE", "/v1/operator/raft/peer");
+    cli_param_if(q, v->force, "force");
     cli_param(q, key, value);
     if (!cli_send(q, "Error removing peer")) {
         return 1;
@@ -105,7 +111,8 @@ const struct cli_command cli_operator_raft_remove_peer = {
     .synopsis = "Remove a Raft peer",
     .help =
         "Removes a permanently lost server from the Raft configuration. Do not use it for a server "
-        "that is only temporarily down.",
+        "that is only temporarily down. The command first names the backups on the server's host. "
+        "The removal is refused if it would end the quorum.",
     .example = "rollcall operator raft remove-peer -address=10.0.0.3:8300",
     .flags = remove_flags,
     .values_size = sizeof(struct remove_values),

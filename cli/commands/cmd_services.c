@@ -5,12 +5,14 @@
 
 #include "base/escape.h"
 #include "cli/definition.h"
+#include "cli/impact.h"
 #include "cli/show.h"
-#include "cli/split_notice.h"
+#include "cli/terminal.h"
 
 struct service_values {
     struct definition_flags definition; /* must be first */
     const char *kind, *socket, *format;
+    bool yes;
 };
 
 static const struct flag register_flags[] = {
@@ -36,6 +38,7 @@ static const struct flag register_flags[] = {
 
 static const struct flag deregister_flags[] = {
     DEFINITION_FLAG("id", FLAG_STRING, id, "value", "ID of the instance."),
+    {"yes", FLAG_BOOL, offsetof(struct service_values, yes), NULL, CLI_YES_HELP},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -74,13 +77,18 @@ static int definitions(struct cli_call *call, json_t *list, struct errmsg *e)
                          call->args[0]);
 }
 
-/* Calls @action for each definition, until one fails. Returns the exit status. */
+/* Calls @action for each definition, until one fails. The optional @confirm can first reject the
+ * whole list. Returns the exit status. */
 static int for_each_definition(struct cli_call *call,
+                               bool (*confirm)(struct cli_call *call, const json_t *list),
                                int (*action)(struct cli_call *call, const json_t *definition))
 {
     struct errmsg e;
     json_t *list = cli_own(call, json_array());
     int status = definitions(call, list, &e) == 0 ? 0 : cli_error("Error: %s", e.text);
+    if (status == 0 && confirm != NULL && !confirm(call, list)) {
+        return 1;
+    }
     const size_t mark = cli_mark(call);
     for (size_t i = 0; status == 0 && i < json_array_size(list); i++) {
         status = action(call, json_array_get(list, i));
@@ -123,7 +131,7 @@ static int register_run(struct cli_call *call)
     if (!cli_format_is_valid(v->format)) {
         return cli_error("-format: must be pretty or json, not \"%s\"", v->format);
     }
-    return for_each_definition(call, register_one);
+    return for_each_definition(call, NULL, register_one);
 }
 
 const struct cli_command cli_services_register = {
@@ -201,10 +209,40 @@ static int report_deregister_error(struct cli_call *call,
                      : "its Node and ServiceID");
 }
 
-static int deregister_one(struct cli_call *call, const json_t *definition)
+static const char *definition_id(const json_t *definition)
 {
     const char *id = object_str(definition, "ID");
-    id = id[0] == '\0' ? object_str(definition, "Name") : id;
+    return id[0] != '\0' ? id : object_str(definition, "Name");
+}
+
+/* Shows the combined effect of all definitions, because none of them may be the last instance. */
+static bool deregister_confirm(struct cli_call *call, const json_t *list)
+{
+    const struct service_values *v = call->values;
+    json_t *ids = cli_own(call, json_array());
+    const char *node = NULL; /* empty: the instances are listed under several servers */
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        const json_t *found = impact_locate(call, definition_id(json_array_get(list, i)));
+        if (found == NULL) {
+            break; /* the deregistration stops here too, and reports the cause */
+        }
+        (void)json_array_append(ids, json_object_get(found, "ID")); /* fails only without memory */
+        const char *own = object_str(found, "Node");
+        node = node == NULL || strcmp(node, own) == 0 ? own : "";
+    }
+    if (node != NULL) {
+        json_t *selection = json_pack("{s:s,s:O}", "Node", node, "IDs", ids);
+        (void)impact_show(impact_request(call, selection), false); /* it asks in any case */
+    }
+    const size_t n = json_array_size(list);
+    return terminal_confirm(
+        v->yes, n == 1 ? cli_sprintf(call, "Deregister %s?", definition_id(json_array_get(list, 0)))
+                       : cli_sprintf(call, "Deregister %zu instances?", n));
+}
+
+static int deregister_one(struct cli_call *call, const json_t *definition)
+{
+    const char *id = definition_id(definition);
     struct cli_request *q = cli_request(call, "PUT", "/v1/agent/service/deregister/%s", id);
     if (!cli_try(q)) {
         return report_deregister_error(call, q, id);
@@ -227,11 +265,7 @@ static int deregister_run(struct cli_call *call)
         return cli_error("Error: no file is named \"%s\". To deregister an instance, use -id=ID",
                          call->args[0]);
     }
-    const int status = for_each_definition(call, deregister_one);
-    if (status == 0) {
-        split_notice_outages(call);
-    }
-    return status;
+    return for_each_definition(call, deregister_confirm, deregister_one);
 }
 
 const struct cli_command cli_services_deregister = {
@@ -241,7 +275,9 @@ const struct cli_command cli_services_deregister = {
     .synopsis = "Deregister service instances",
     .help =
         "Deregisters the instance with the ID given by -id, or the instances that are defined in "
-        "files. Files are read in the same way as by `services register`.",
+        "files. Files are read in the same way as by `services register`.\n\n"
+        "The command first shows the effect on callers. At a terminal, it then asks for "
+        "confirmation.",
     .example = "rollcall services deregister -id=web-1",
     .flags = deregister_flags,
     .values_size = sizeof(struct service_values),

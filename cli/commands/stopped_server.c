@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "agent/reconciler/raft_id.h"
+#include "cli/terminal.h"
 
 int stopped_server_run(struct cli_call *call,
                        const char *path,
@@ -71,7 +72,6 @@ void stopped_server_describe(struct buf *out,
 
 int stopped_server_confirm(struct cli_call *call, bool yes)
 {
-    char line[16] = "";
     if (cli_flush(call) != 0) {
         return E_CANCELED;
     }
@@ -83,11 +83,5 @@ int stopped_server_confirm(struct cli_call *call, bool yes)
             "Nothing was changed: use -yes to confirm when standard input is not a terminal");
         return E_CANCELED;
     }
-    (void)fputs("\nType yes to continue: ", stdout);
-    (void)fflush(stdout);
-    if (fgets(line, sizeof line, stdin) == NULL || strcmp(line, "yes\n") != 0) {
-        (void)cli_error("Nothing was changed");
-        return E_CANCELED;
-    }
-    return 0;
+    return terminal_ask("\nChange the data directory?") ? 0 : E_CANCELED;
 }

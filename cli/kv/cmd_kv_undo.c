@@ -1,14 +1,13 @@
 /* The command `kv undo`. */
-#include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/escape.h"
 #include "cli/kv/kv.h"
+#include "cli/terminal.h"
 #include "cli/timestamp.h"
 #include "cli/undo_request.h"
 
-enum { PREVIEW_KEYS_MAX = 20, REPLY_SIZE = 16 };
+enum { PREVIEW_KEYS_MAX = 20 };
 
 struct undo_flags {
     bool recurse, force, skip_blocked, dry_run, yes;
@@ -34,7 +33,7 @@ static const struct flag undo_flags[] = {
     {"to", FLAG_STRING, offsetof(struct undo_flags, to), "time",
      "Revert to the state at this point: a time such as 14:03, an offset such as -10m, or an "
      "index. A plain number is an index."},
-    {"yes", FLAG_BOOL, offsetof(struct undo_flags, yes), NULL, "Do not ask for confirmation."},
+    {"yes", FLAG_BOOL, offsetof(struct undo_flags, yes), NULL, CLI_YES_HELP},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -143,12 +142,11 @@ static int print_undone_keys(struct cli_call *call,
 
 static bool confirm_undo(struct cli_call *call, const json_t *preview)
 {
-    char reply[REPLY_SIZE];
+    struct buf *question = cli_buf(call);
     add_key_changes(&call->out, preview, PREVIEW_KEYS_MAX);
-    add_counts(&call->out, preview, false);
-    buf_add_str(&call->out, "? Type yes to continue: ");
-    return cli_flush(call) == 0 && fgets(reply, sizeof reply, stdin) != NULL &&
-           strcmp(reply, "yes\n") == 0;
+    add_counts(question, preview, false);
+    buf_add_char(question, '?');
+    return cli_flush(call) == 0 && terminal_ask(cli_string(question));
 }
 
 static int run_kv_undo(struct cli_call *call)
@@ -161,15 +159,15 @@ static int run_kv_undo(struct cli_call *call)
     if (!timestamp_convert_flag(call, "to", &to)) {
         return 1;
     }
-    const bool prompts = flags->recurse && !flags->dry_run && !flags->yes &&
-                         isatty(STDIN_FILENO) == 1 && isatty(STDOUT_FILENO) == 1;
+    const bool prompts =
+        flags->recurse && !flags->dry_run && !flags->yes && terminal_is_interactive();
     const struct cli_request *q = send_undo(call, flags->dry_run || prompts, to, NULL);
     if (q != NULL && to != NULL) {
         print_target(q->json);
     }
     if (q != NULL && prompts && json_array_size(json_object_get(q->json, "Keys")) > 0) {
         if (!confirm_undo(call, q->json)) {
-            return cli_error("Nothing was changed");
+            return 1;
         }
         /* The preview's target and index keep the undo from changing any other key. */
         if (object_int(q->json, "To") > 0) {

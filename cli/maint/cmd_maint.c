@@ -7,8 +7,9 @@
 
 #include "base/escape.h"
 #include "base/text/shell.h"
+#include "cli/impact.h"
 #include "cli/maint/maint.h"
-#include "cli/split_notice.h"
+#include "cli/terminal.h"
 
 enum { REMAINING_SHOWN = 10 };
 
@@ -30,6 +31,7 @@ static const struct flag maint_flags[] = {
      "Reason for the maintenance, stored in the notes of the maintenance check."},
     {"service", FLAG_STRING, offsetof(struct maint_values, service), "id",
      "ID of the service instance to change. By default, the command changes the node."},
+    {"yes", FLAG_BOOL, offsetof(struct maint_values, yes), NULL, CLI_YES_HELP},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -99,11 +101,7 @@ static int maint_report(struct cli_call *call, const struct maint_target *target
         escape_line(&call->out, "Node maintenance is now %s%s%s", state,
                     place[0] != '\0' ? " for " : "", place);
     }
-    const int status = cli_flush(call);
-    if (v->enable) {
-        split_notice_outages(call);
-    }
-    return status;
+    return cli_flush(call);
 }
 
 /* Warns if the node of @target is unreachable, or keeps an instance in maintenance. */
@@ -188,17 +186,24 @@ static int maint_change_at_agent(struct cli_call *call, const struct maint_targe
 
 /* ---- through the servers ---- */
 
+/* Returns a new object that selects @target in a request, or NULL if a name is not UTF-8. */
+static json_t *maint_selection(const struct maint_target *target)
+{
+    return json_pack("{s:s,s:s,s:s,s:o*}", "Node", target->host[0] != '\0' ? "" : target->node,
+                     "Host", target->host, "Service", target->service, "IDs",
+                     target->id[0] != '\0' ? json_pack("[s]", target->id) : NULL);
+}
+
 /* Starts or ends @period of @target. Returns false after printing an error. */
 static bool maint_put(struct cli_call *call, const struct maint_target *target, const char *period)
 {
     const struct maint_values *v = call->values;
-    json_t *body = cli_own(
-        call, json_pack("{s:s,s:s,s:s,s:o*,s:b,s:s,s:s*,s:s*}", "Node",
-                        target->host[0] != '\0' ? "" : target->node, "Host", target->host,
-                        "Service", target->service, "IDs",
-                        target->id[0] != '\0' ? json_pack("[s]", target->id) : NULL, "Enable",
-                        v->enable, "Period", period, "Reason", v->reason, "Duration", v->duration));
-    if (body == NULL || (v->reason != NULL && json_object_get(body, "Reason") == NULL) ||
+    json_t *body = cli_own(call, maint_selection(target));
+    (void)json_object_update_new(body, /* a failure is detected below */
+                                 json_pack("{s:b,s:s,s:s*,s:s*}", "Enable", v->enable, "Period",
+                                           period, "Reason", v->reason, "Duration", v->duration));
+    if (json_object_get(body, "Period") == NULL ||
+        (v->reason != NULL && json_object_get(body, "Reason") == NULL) ||
         (v->duration != NULL && json_object_get(body, "Duration") == NULL)) {
         (void)cli_error("%s: the values of the flags must be valid UTF-8", maint_failure(call));
         return false;
@@ -324,6 +329,22 @@ static int maint_end(struct cli_call *call, const struct maint_target *target)
     return maint_report(call, target);
 }
 
+/* Returns false if callers would lose their last usable instance, and the user declines. */
+static bool maint_confirm(struct cli_call *call, struct maint_target target)
+{
+    const struct maint_values *v = call->values;
+    if (v->service == NULL && target.node[0] == '\0' && target.host[0] == '\0') {
+        const json_t *own = impact_locate(call, NULL);
+        if (own == NULL) {
+            return true; /* the request itself reports the cause */
+        }
+        target.node = object_str(own, "Node");
+        target.host = object_str(own, "Host");
+    }
+    return !impact_show(impact_request(call, maint_selection(&target)), true) ||
+           terminal_confirm(v->yes, "Enable maintenance?");
+}
+
 static int maint_run(struct cli_call *call)
 {
     struct maint_values *v = call->values;
@@ -339,7 +360,7 @@ static int maint_run(struct cli_call *call)
         return maint_list(call);
     }
     v->service = maint_is_empty(v->service) ? NULL : v->service;
-    if (!maint_find_target(call, &target)) {
+    if (!maint_find_target(call, &target) || (v->enable && !maint_confirm(call, target))) {
         return 1;
     }
     const bool is_consul = strcmp(call->program, "consul") == 0;
@@ -359,6 +380,8 @@ const struct cli_command cli_maint = {
         "the affected instances. It lasts until you disable it or its duration ends, also if the "
         "program or its agent restarts. Without flags, the command lists all maintenance in the "
         "cluster.\n\n"
+        "If callers would lose their last usable instance, the command warns first. At a terminal, "
+        "it then asks for confirmation.\n\n"
         "Without -service, the command changes this host: the agent's node or, on a host without "
         "an agent, all instances at its address. -node and -host select another one. The "
         "maintenance of a server's node does not affect instances that run on other hosts.\n\n"

@@ -5,7 +5,7 @@
 #include "cli/request.h"
 
 struct maint_values {
-    bool enable, disable, all;
+    bool enable, disable, all, yes;
     const char *node, *host, *service, *reason, *duration, *period;
 };
 

@@ -13,6 +13,7 @@
 #include "cli/progress.h"
 #include "cli/snapshot/consul_output.h"
 #include "cli/snapshot/snapshot.h"
+#include "cli/terminal.h"
 #include "registry/snapshot/snapshot_file.h"
 
 /* ---- save ---- */
@@ -175,7 +176,6 @@ const struct cli_command cli_snapshot_save = {
 
 /* A load balancer may send an undo to any server, but only one has the copy. */
 enum { UNDO_ATTEMPTS = 32, STATUS_MISDIRECTED = 421 };
-enum { ROUTES_TIMEOUT_S = 5 };
 
 struct restore_values {
     bool dry_run;
@@ -185,6 +185,7 @@ struct restore_values {
     bool skip_save;
     bool skip_unknown;
     bool trust_health;
+    bool yes;
     const char *health_grace;
     const char *undo;
 };
@@ -212,6 +213,7 @@ static const struct flag restore_flags[] = {
     {"undo", FLAG_STRING, offsetof(struct restore_values, undo), "ID",
      "Instead of FILE, restore the state that the server saved before an earlier restore. That "
      "restore printed the ID."},
+    {"yes", FLAG_BOOL, offsetof(struct restore_values, yes), NULL, CLI_YES_HELP},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -481,11 +483,16 @@ static int print_report(struct cli_call *call, const json_t *report)
     return status;
 }
 
+static void add_planned_changes(struct buf *out, const json_t *report)
+{
+    add_tokens(out, "Tokens to restore", json_object_get(report, "TokensRestored"));
+    add_tokens(out, "Tokens to remove", json_object_get(report, "TokensRemoved"));
+    add_release_changes(out, report, true);
+}
+
 static int print_dry_run(struct cli_call *call, const json_t *report)
 {
-    add_tokens(&call->out, "Tokens to restore", json_object_get(report, "TokensRestored"));
-    add_tokens(&call->out, "Tokens to remove", json_object_get(report, "TokensRemoved"));
-    add_release_changes(&call->out, report, true);
+    add_planned_changes(&call->out, report);
     buf_add_str(&call->out,
                 call->out.len == 0 ? "No token, traffic split or preview would change.\n" : "");
     add_revoked_tokens(&call->out, report);
@@ -494,40 +501,27 @@ static int print_dry_run(struct cli_call *call, const json_t *report)
     return cli_flush(call);
 }
 
-/* Returns true if the list that @q requests may have entries. */
-static bool restore_finds_entries(struct cli_request *q)
+/* Prints the changes of tokens, splits and previews before they are made, and asks for
+ * confirmation. A failure of the dry run is left to the restore itself. */
+static bool restore_confirm(struct upload *u)
 {
-    q->is_auxiliary = true;
-    q->client.warn = NULL; /* the restore reports a failed server */
-    q->client.progress_s = ROUTES_TIMEOUT_S;
-    return cli_try(q) && (json_array_size(q->json) > 0 || q->response.rights.missing[0] != '\0' ||
-                          q->response.rights.filtered[0] != '\0');
-}
-
-/* Returns false if the cluster uses neither routes nor splits, which saves a second upload. */
-static bool restore_may_affect_services(struct cli_call *call)
-{
-    return restore_finds_entries(cli_get(call, "/v1/routes")) ||
-           restore_finds_entries(cli_get(call, "/v1/routes/splits"));
-}
-
-/* Prints the changes of splits and previews before they are made. A failure is left to the restore
- * itself. */
-static void restore_announce_changes(struct upload *u)
-{
+    const struct restore_values *v = u->call->values;
     struct buf *text = cli_buf(u->call);
-    add_release_changes(text, cli_json(restore_send(u, true)), true);
+    add_planned_changes(text, cli_json(restore_send(u, true)));
     if (text->len > 0) {
         (void)cli_error("%.*s", (int)text->len - 1, cli_string(text));
     }
+    return terminal_confirm(v->yes, v->kv_only
+                                        ? "Replace the KV store?"
+                                        : "Replace the KV store, ACLs and prepared queries?");
 }
 
 /* Returns the exit status. */
 static int restore_perform(struct upload *u)
 {
     const struct restore_values *v = u->call->values;
-    if (!v->dry_run && restore_may_affect_services(u->call)) {
-        restore_announce_changes(u);
+    if (!v->dry_run && !restore_confirm(u)) {
+        return 1;
     }
     struct cli_request *q = u->sys == 0 ? restore_send(u, v->dry_run) : NULL;
     if (q == NULL || u->sys != 0) {
@@ -590,7 +584,10 @@ const struct cli_command cli_snapshot_restore = {
         "\n"
         "Current traffic splits stay, so that a canary that was rolled back does not resume. A "
         "service without a split gets its saved one, unless that would leave it without a usable "
-        "instance. The command first lists these splits, and the previews that will change.\n"
+        "instance.\n"
+        "\n"
+        "The command first lists the tokens, splits and previews that will change. At a terminal, "
+        "it then asks for confirmation.\n"
         "\n"
         "FILE can also be a Consul snapshot. Its instances keep their saved health, and the "
         "command lists the data that it dropped.",

@@ -167,7 +167,7 @@ def test_services_commands_read_an_agent_configuration(node, tmp_path):
     assert web["TaggedAddresses"]["lan_ipv4"]["Port"] == 80
     assert [port["Port"] for port in services["db"]["Ports"]] == [5432, 5433]
     assert "alive" in node.get("/v1/agent/checks")
-    output = node.output("services", "deregister", file)
+    output = node.cli("services", "deregister", file).stdout.decode()
     assert output == lines("Deregistered service", ["web-1", "db"])
     assert_nothing_registered(node)
 
@@ -178,7 +178,8 @@ def test_services_commands_read_a_directory_and_standard_input(node, tmp_path):
     (tmp_path / "1.HCL").write_text('service { name = "b" }', encoding="utf-16")
     (tmp_path / "3.txt").write_text("no definition")
     assert node.output("services", "register", tmp_path) == lines("Registered service", "bcd")
-    assert node.output("services", "deregister", tmp_path) == lines("Deregistered service", "bcd")
+    output = node.cli("services", "deregister", tmp_path).stdout.decode()
+    assert output == lines("Deregistered service", "bcd")
     output = node.output("services", "register", "-", stdin=b'service { name = "e" }')
     assert output == "Registered service: e\n"
     node.output("services", "deregister", "-id=e")
@@ -229,7 +230,10 @@ def test_maint_enables_lists_and_disables_maintenance(node):
 
     node.output("services", "register", "-name=m", "-id=m 1")
     assert maint() == ""
-    assert maint("-enable", "-reason=disk & fan") == "Node maintenance is now enabled\n"
+    assert maint("-enable", "-reason=disk & fan").splitlines() == [
+        "Node maintenance is now enabled",
+        "Warning: No healthy instance will remain for lookups of m.",
+    ]
     assert maint("-enable", "-service=m 1") == 'Service maintenance is now enabled for "m 1"\n'
     listed = maint()
     assert "Node:\n  Name:   node1\n  Reason: disk & fan\n\n" in listed

@@ -1,15 +1,12 @@
 """`kv undo` is complete or refused: large deletes, purged values, locks and interruptions."""
 
-import os
-import pty
 import re
-import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.support.harness import TIMEOUT_S
 from tests.system.console.helpers import LARGE_HISTORY, status_of
+from tests.system.history.terminal import on_terminal
 from tests.system.history.undo_model import content, entries, latest_index, put_keys
 
 pytestmark = pytest.mark.ci
@@ -179,26 +176,6 @@ def test_undo_names_its_action_and_is_marked_in_history(server):
     assert versions == [(True, "oops"), (True, None), (None, None)]
     assert "undo: oops" in node.output("kv", "history", "k")
     assert "undo: oops" in node.output("history")
-
-
-def on_terminal(node, args, answer, before_answer=lambda: None):
-    """Run a command on a pseudo-terminal, and answer its prompt. Return its status and output."""
-    ours, theirs = pty.openpty()
-    streams = {"stdin": theirs, "stdout": theirs, "stderr": theirs}
-    process = subprocess.Popen([node.binary, *args], env=node.cli_env(), **streams)
-    os.close(theirs)
-    output = b""
-    try:
-        while chunk := os.read(ours, 4096):
-            output += chunk
-            if output.endswith(b"Type yes to continue: "):
-                before_answer()
-                os.write(ours, answer)
-    except OSError:  # Linux reports the end of the output as EIO
-        pass
-    finally:
-        os.close(ours)
-    return process.wait(TIMEOUT_S), output.decode()
 
 
 def test_recursive_undo_asks_for_confirmation_only_on_a_terminal(server):

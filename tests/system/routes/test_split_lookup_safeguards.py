@@ -112,9 +112,10 @@ def test_commands_warn_of_instances_that_lookups_omit(server):
     assert len(node.get(f"/v1/health/service/{SERVICE}?passing")) == 1
     for command in (["wait", "-tag=green"], ["instances"]):
         assert "no requests or lookups to green." in node.output("catalog", *command, SERVICE)
-    assert EMPTY in node.output("maint", "-enable", "-service=blue")
+    warning = "No healthy instance will remain for lookups of orders"
+    assert warning in node.output("maint", "-enable", "-service=blue")
     node.output("maint", "-disable", "-service=blue")
-    assert EMPTY in node.output("services", "deregister", "-id=blue")
+    assert warning in node.output("services", "deregister", "-id=blue")
 
 
 def test_run_warns_of_instances_that_lookups_omit(server, start):  # noqa: F811

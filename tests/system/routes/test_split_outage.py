@@ -210,16 +210,6 @@ def test_transaction_registers_an_instance_and_switches_to_it(server):
     assert node.get(SPLIT)["Splits"][0]["Share"] == 100
 
 
-def test_maintenance_and_deregistration_warn(server):
-    node = with_blue_and_green(server())
-    register(node, 8002, "blue")
-    assert "Warning" not in node.output("services", "deregister", "-id=8002")
-    output = node.output("maint", "-enable", "-service=8001")
-    assert OUTAGE in output and REMEDY in output
-    assert "Warning" not in node.output("maint", "-disable", "-service=8001")
-    assert OUTAGE in node.output("services", "deregister", "-id=8001")
-
-
 def test_run_warns_about_a_forgotten_split(server, client_agent, start):  # noqa: F811
     node = server(acl=True)
     agent = client_agent(node, acl=True)
