@@ -7,10 +7,13 @@
 #include "api/console/handlers.h"
 #include "api/console/impact.h"
 #include "api/endpoints/common.h"
-#include "api/operator/server_removal.h"
+#include "api/endpoints/server_removal.h"
+#include "api/snapshot/agent_report.h"
 #include "base/hash.h"
 #include "base/hash_map.h"
 #include "base/text/json_emit.h"
+
+#define COPY_ADVICE "Unless that is shared storage, copy them before you retire the host."
 
 enum { CONSUMERS_NAMED = 5 };
 
@@ -67,6 +70,50 @@ static void put_services(struct api_req *r, struct json *j)
     hash_map_fini(&seen);
 }
 
+struct backup_search {
+    struct api_req *r;
+    struct json *j;
+    struct slice node;
+};
+
+/* A report has a host name, which is the default node name. Either can lack the domain. */
+static bool is_same_host(struct slice a, struct slice b)
+{
+    const struct slice longer = a.len > b.len ? a : b;
+    const struct slice shorter = a.len > b.len ? b : a;
+    return slice_ieq(slice_of(longer.p, shorter.len), shorter) &&
+           (longer.len == shorter.len || longer.p[shorter.len] == '.');
+}
+
+static void list_snapshot_agent(void *arg, const struct snapshot_agent_report *report)
+{
+    const struct backup_search *search = arg;
+    if (report->file[0] != '\0' && is_same_host(slice_str(report->host), search->node)) {
+        json_cstr(search->j,
+                  handler_printf(search->r,
+                                 "A snapshot agent on %s keeps its backups in %s, most recently "
+                                 "%s. " COPY_ADVICE,
+                                 report->host, report->path, report->file));
+    }
+}
+
+/* Adds a sentence for each known directory of backups on the host of @node. @server is NULL for a
+ * client agent. */
+static void put_backups(struct api_req *r,
+                        struct json *j,
+                        struct slice node,
+                        const struct reg_server *server)
+{
+    if (server != NULL && server->has_backups) {
+        json_cstr(j, handler_printf(r,
+                                    "The scheduled backups that %s saved as leader are in its "
+                                    "directory snapshot_agent.local_storage.path. " COPY_ADVICE,
+                                    reg_server_label(server)));
+    }
+    snapshot_agent_reports_each(r->reader, list_snapshot_agent,
+                                &(struct backup_search){r, j, node});
+}
+
 static void render_impact(struct api_req *r, struct buf *out)
 {
     const struct bulk *bulk = bulk_of(r);
@@ -80,7 +127,7 @@ static void render_impact(struct api_req *r, struct buf *out)
         const struct reg_cluster_view *view = handler_cluster(r);
         const struct reg_server *server = server_removal_find(
             view, api_flag(r, "server") ? api_value(r, "server") : bulk->in.node);
-        server_removal_list_backups(r, &j, bulk->in.node, server);
+        put_backups(r, &j, bulk->in.node, server);
         refusal = server_removal_refusal(r, view, server);
     }
     json_emit(&j, "],Refusal:?}", J(refusal != NULL ? refusal : ""));

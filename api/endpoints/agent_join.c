@@ -1,7 +1,7 @@
 /* Joining, leaving and reloading. Whoever names this server's own address has joined it already. */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "api/operator/server_removal.h"
+#include "api/endpoints/server_removal.h"
 #include "base/net/ip.h"
 
 /* "host", "host:port", "[v6]", "[v6]:port". The port is 0 when there is none. */

@@ -3,7 +3,7 @@
 
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "api/operator/server_removal.h"
+#include "api/endpoints/server_removal.h"
 #include "base/text/json_emit.h"
 
 static void render_server(struct json *j, const struct reg_server *s)

@@ -1,6 +1,6 @@
-/* The consequences of removing a server from the cluster: for the quorum, and for backups. */
-#ifndef API_OPERATOR_SERVER_REMOVAL_H_
-#define API_OPERATOR_SERVER_REMOVAL_H_
+/* Protects the quorum when a server is removed from the cluster. */
+#ifndef API_ENDPOINTS_SERVER_REMOVAL_H_
+#define API_ENDPOINTS_SERVER_REMOVAL_H_
 
 #include "api/http/endpoint.h"
 
@@ -17,12 +17,5 @@ const char *server_removal_refusal(struct api_req *r,
 /* Returns true if the server @target may be removed, which ?force always allows. Otherwise responds
  * with 409. */
 bool server_removal_allowed(struct api_req *r, struct slice target);
-
-/* Adds a sentence to the open array @j for each known directory of backups on the host of @node.
- * @server is NULL for a client agent. Call it inside a read transaction. */
-void server_removal_list_backups(struct api_req *r,
-                                 struct json *j,
-                                 struct slice node,
-                                 const struct reg_server *server);
 
 #endif

@@ -1,9 +1,6 @@
-#include "api/operator/server_removal.h"
+#include "api/endpoints/server_removal.h"
 
 #include "api/endpoints/common.h"
-#include "api/snapshot/agent_report.h"
-
-#define COPY_ADVICE "Unless that is shared storage, copy them before you retire the host."
 
 const struct reg_server *server_removal_find(const struct reg_cluster_view *view,
                                              struct slice target)
@@ -61,46 +58,4 @@ bool server_removal_allowed(struct api_req *r, struct slice target)
     }
     api_reply_error(r, 409, "%s To remove it anyway, use -force (?force in the API).", refusal);
     return false;
-}
-
-struct backup_search {
-    struct api_req *r;
-    struct json *j;
-    struct slice node;
-};
-
-/* A report has a host name, which is the default node name. Either can lack the domain. */
-static bool is_same_host(struct slice a, struct slice b)
-{
-    const struct slice longer = a.len > b.len ? a : b;
-    const struct slice shorter = a.len > b.len ? b : a;
-    return slice_ieq(slice_of(longer.p, shorter.len), shorter) &&
-           (longer.len == shorter.len || longer.p[shorter.len] == '.');
-}
-
-static void list_snapshot_agent(void *arg, const struct snapshot_agent_report *report)
-{
-    const struct backup_search *search = arg;
-    if (report->file[0] != '\0' && is_same_host(slice_str(report->host), search->node)) {
-        json_cstr(search->j,
-                  handler_printf(search->r,
-                                 "A snapshot agent on %s keeps its backups in %s, most recently "
-                                 "%s. " COPY_ADVICE,
-                                 report->host, report->path, report->file));
-    }
-}
-
-void server_removal_list_backups(struct api_req *r,
-                                 struct json *j,
-                                 struct slice node,
-                                 const struct reg_server *server)
-{
-    if (server != NULL && server->has_backups) {
-        json_cstr(j, handler_printf(r,
-                                    "The scheduled backups that %s saved as leader are in its "
-                                    "directory snapshot_agent.local_storage.path. " COPY_ADVICE,
-                                    reg_server_label(server)));
-    }
-    snapshot_agent_reports_each(r->reader, list_snapshot_agent,
-                                &(struct backup_search){r, j, node});
 }
