@@ -34,6 +34,7 @@ def test_removal_that_would_end_the_quorum_is_refused(cluster, tmp_path):
     output = leader.output(*REMOVE, f"-address={failed.server_address}")
     assert f"The scheduled backups that {failed.name} saved" in output
     assert "would end the quorum" not in running.output("leave")
+    assert running.wait_exit() == 0
     assert leader.put("/v1/kv/key", "2") is True
 
 
