@@ -4,6 +4,7 @@
 #include "api/gateways/split_state.h"
 #include "base/hash.h"
 #include "base/hash_map.h"
+#include "registry/selection/last_resort.h"
 
 struct forecast {
     struct api_req *r;
@@ -70,6 +71,7 @@ static bool lookups_are_lost(struct forecast *forecast,
     struct candidates all;
     comparison_init(&comparison, split->for_lookups ? split : NULL);
     candidates_begin(&all, forecast->r->reader, forecast->service, only_passing);
+    last_resort_for_lookups(forecast->r->reader, forecast->service, &all.reader.last_resort);
     while (candidates_next(&all)) {
         comparison_add(&comparison, forecast, &all.instance, all.candidate.member);
     }
@@ -82,7 +84,7 @@ static bool route_is_lost(struct forecast *forecast,
                           const struct reg_route *route)
 {
     struct comparison comparison;
-    struct route_backends walk = {.with_zones = false};
+    struct route_backends walk = {.with_last_resort = true};
     struct route_backend backend;
     comparison_init(&comparison, split_applies_to(route) ? split : NULL);
     route_backends_begin(&walk, forecast->r->reader, route);

@@ -3,7 +3,8 @@
  *
  * This is the only forecast of that effect. The console's previews and the command line's
  * confirmations both show its result. It applies registry/selection/ to the instances before and
- * after the operation, separately for lookups and for each route. */
+ * after the operation, separately for lookups and for each route. A last resort counts only if it
+ * is already in use, so the loss of the last passing instance always causes a warning. */
 #ifndef API_CONSOLE_IMPACT_H_
 #define API_CONSOLE_IMPACT_H_
 
