@@ -721,7 +721,7 @@ const struct api_endpoint api_endpoints[] = {
      .on_client = ON_CLIENT_FORWARDED,
      .authorize = AUTHORIZE_SERVICES,
      .lists = INSTANCES,
-     .flags = CONSOLE | API_PRESENT | API_SCRAPE,
+     .flags = CONSOLE | API_PRESENT | API_SCRAPE | API_LOOKUPS,
      READ(service_metrics_find, service_metrics_render)},
     {.pattern = "/v1/x/list/",
      .on_client = ON_CLIENT_FORWARDED,

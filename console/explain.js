@@ -76,6 +76,24 @@ function omittedInstances(x, state) {
   return state.limit < INSTANCES_MAX ? moreNote(text, more) : html`<p class="hint cut">${text}</p>`;
 }
 
+/** Lists the instances that were deregistered within the last hour. @param {any} x */
+function deregistered(x) {
+  /** @param {any} gone */
+  const row = (gone) => html`<tr><td>${oneLine(shortId(gone.ID), gone.ID)}</td><td>${clock(gone.Since)}</td><td>${gone.Why}${gone.By && ` (${gone.By})`}</td></tr>`;
+  return x.Gone?.length > 0 && html`<table aria-label="Deregistered instances">
+    <thead><tr><th scope="col">Deregistered instance</th><th scope="col">Since</th><th scope="col">Reason</th></tr></thead>
+    <tbody>${each(x.Gone, instanceKey, row)}</tbody>
+  </table>
+  ${x.GoneTotal > x.Gone.length && html`<p class="hint">and ${amount(x.GoneTotal - x.Gone.length)} more</p>`}`;
+}
+
+/** Describes the instance of a link, if it is not in the table. @param {any} x @param {string} key */
+function missingInstance(x, key) {
+  const gone = x.Gone?.find((/** @type {any} */ g) => instanceKey(g) === key);
+  return html`<header><h2>${gone?.ID || 'Instance not listed'}</h2>${closeDetail()}</header>
+    <p>${gone ? `This instance was ${gone.Why} (${clock(gone.Since)}).` : 'The table does not list the selected instance.'}</p>`;
+}
+
 export function explain() {
   const [name] = place.args;
   const as = asked('as') || 'http';
@@ -88,7 +106,7 @@ export function explain() {
   if (!x) return html`<div class="head">${crumb}<h1>Explain</h1></div>${trouble(error)}`;
   const list = x.Instances || [];
   const id = asked('i');
-  const chosen = list.find((/** @type {any} */ r) => instanceKey(r) === id) || list.find((/** @type {any} */ r) => !r.In) || list[0];
+  const chosen = id ? list.find((/** @type {any} */ r) => instanceKey(r) === id) : list.find((/** @type {any} */ r) => !r.In) || list[0];
   const split = splitOf(name);
   const tags = [...new Set([...(x.Tags || []), tag])].filter(Boolean);
   const all = /** @type {[string, string][]} */ ([['', 'without a tag filter'], ...tags.map((t) => [t, `for the tag ${t}`])]);
@@ -98,6 +116,7 @@ export function explain() {
       <p class="lead">${x.Ask && copy(x.Ask)}</p>
       ${x.Tags?.length >= TAGS_MAX && html`<p class="lead">The menu has the first ${TAGS_MAX} tags. For another tag, set <code>tag</code> in the URL.</p>`}
       ${x.ZoneNote && html`<p class="lead">${x.ZoneNote}</p>`}
+      ${x.RouteNote && html`<p class="lead">${x.RouteNote}</p>`}
       ${split && html`<p class="lead">The traffic split (${describeSplit(split.Splits)}) applies ${!split.Lookups && 'only '}to gateway routes without <code>subset=</code>${split.Lookups && ', and to DNS and health queries without a tag'}.</p>`}
       ${outdatedSyncs(x.OutdatedSyncs)}
     </div>
@@ -112,7 +131,8 @@ export function explain() {
           <tbody>${each(list, instanceKey, stageRow(x, chosen))}</tbody>
         </table>
         ${list.length ? list.length < x.Total && omittedInstances(x, state) : mayBeHidden('instances')}
+        ${deregistered(x)}
       </div>
-      <aside class="detail">${chosen && detail(x, chosen, name)}</aside>
+      <aside class="detail">${chosen ? detail(x, chosen, name) : id && missingInstance(x, id)}</aside>
     </div>`;
 }

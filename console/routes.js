@@ -48,7 +48,7 @@ function verdict(u, m, all) {
   const r = m.Route;
   const asks = html`<b>${u.method} ${u.host}${u.path}</b>`;
   if (!r) {
-    return html`<div class="verdict"><p>${sign('warning')} No route matches ${asks}. Gateways return 404.</p>${(m.Nearly || []).map(
+    return html`<div class="verdict"><p>${sign('warning')} No route matches ${asks}. Gateways return 404. ${m.Reason}</p>${(m.Nearly || []).map(
       (/** @type {any} */ n) => html`<p class="dim">${pattern(n)} of ${owner(n)} does not match: ${n.Because}.</p>`,
     )}${mayBeHidden('some routes')}</div>`;
   }
@@ -58,8 +58,8 @@ function verdict(u, m, all) {
   const able = r.Healthy ?? m.Instances?.length;
   const healthy = able
     ? `${count(able, 'healthy instance receives', 'healthy instances receive')} requests.`
-    : html`<b class="bad">The service has no healthy instances, so gateways return 503.</b>`;
-  const split = !r.Subset && splitOf(r.Service);
+    : html`<b class="bad">${m.Reason ? `${m.Reason} Gateways return 503.` : `The ${r.Subset ? `subset ${r.Subset}` : 'service'} has no healthy instances, so gateways return 503.`}</b>`;
+  const split = !r.Subset && !m.Reason && splitOf(r.Service);
   const late = r.Gateways ? without(r, all) : [];
   const login = r.Auth && r.Auth !== 'none' && `The route requires authentication${r.Scopes?.length ? ` (scopes: ${r.Scopes.join(', ')})` : ''}. `;
   const has = late.length ? `Not applied on ${names(late.slice(0, 8), late.length)}.` : r.Gateways && all.length > 0 && 'Applied on all gateways.';

@@ -24,6 +24,9 @@ void status_check_host(const struct status_options *options, const struct reg_cl
 void status_check_certificate_names(const struct status_options *options,
                                     const struct reg_cluster_view *view);
 
+/* FROM_HOST too. @reader has no open transaction, and is NULL on a client agent. */
+void status_check_tokens(const struct stats *stats, struct reg_reader *reader);
+
 struct status_text {
     char text[32];
 };

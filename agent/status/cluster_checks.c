@@ -71,6 +71,14 @@ void status_check_servers(const struct status_options *options, const struct reg
     for (unsigned i = 0; i < view->n_problems; i++) {
         status_report_view_problem(view, &view->problems[i]);
     }
+    /* A server exits when its disk is full, and its peers then see only a refused connection. */
+    for (const struct reg_server *s = view->servers; s < view->servers + view->n; s++) {
+        if (s->status == REG_SERVER_FAILED && s->configured && s->disk_low) {
+            problem_report(FROM_CLUSTER_VIEW, CONDITION_DISK_FULL, slice_str(s->name),
+                           "The disk was nearly full when a server failed: %s (%s)", s->name,
+                           s->address);
+        }
+    }
     /* A stalled server does not update its view. */
     const struct reg_contact contact = reg_proposer_status(options->proposer).contact;
     if (contact.state != REG_CONTACT_OK && contact.cause == REG_CAUSE_STALLED) {

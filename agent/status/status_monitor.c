@@ -78,6 +78,7 @@ static uint64_t status_monitor_step(struct worker *worker)
     if (clock_mono_ms() >= monitor->host_due_ms) {
         monitor->host_due_ms = clock_mono_ms() + ROUND_MS;
         status_check_host(options, is_server ? &monitor->view : NULL);
+        status_check_tokens(options->stats, monitor->reader);
         problems_end_round(FROM_HOST);
     }
     if (is_server && status_monitor_is_due(monitor, monitor->store_due_ms)) {

@@ -5,8 +5,8 @@
  * an instance without checks would be healthy. A missing node is restored before its instances. */
 
 #include "api/console/bulk.h"
+#include "api/console/health/deregistration.h"
 #include "api/console/health/transitions.h"
-#include "api/history/deregistration.h"
 #include "base/hash.h"
 #include "base/text/json_emit.h"
 #include "registry/catalog/maintenance.h"

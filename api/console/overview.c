@@ -11,6 +11,7 @@
 #include "api/console/health/health_request.h"
 #include "api/console/listing.h"
 #include "api/console/service_cause.h"
+#include "api/console/service_outage.h"
 #include "api/console/service_row.h"
 #include "api/endpoints/common.h"
 #include "api/gateways/route_table.h"
@@ -71,6 +72,15 @@ static uint32_t put_unhealthy_services(struct api_req *r,
     const struct view *listed_views[UNHEALTHY_MAX];
     uint32_t listed = 0;
     uint32_t total = 0;
+    const struct health_snapshot *snapshot = health_request_snapshot(r);
+    struct view departed[UNHEALTHY_MAX + 1];
+    for (uint32_t i = 0; i < snapshot->n_departures; i++) {
+        if (service_outage_of_departure(r, &snapshot->departures[i], &departed[listed]) &&
+            total++ < UNHEALTHY_MAX) {
+            listed_views[listed] = &departed[listed];
+            listed++;
+        }
+    }
     for (uint32_t i = 0; i < n; i++) {
         if (service_is_unhealthy(r, &views[i], now_ms) && total++ < UNHEALTHY_MAX) {
             listed_views[listed++] = &views[i];

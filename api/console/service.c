@@ -3,6 +3,7 @@
 
 #include "api/console/consumers.h"
 #include "api/console/handlers.h"
+#include "api/console/health/departures.h"
 #include "api/console/health/health_request.h"
 #include "api/console/listing.h"
 #include "api/console/service_row.h"
@@ -13,6 +14,14 @@
 enum { LOOKUPS_KEEP_MS = 1000 }; /* lookup counts change without a write */
 
 /* ---- x/service/NAME ---- */
+
+/* Fills @v if the service @name has recently lost its last instance, and the caller could see it.
+ */
+static bool departed_view(const struct api_req *r, struct slice name, struct view *v)
+{
+    const struct departure *departure = departures_find(health_request_snapshot(r), name);
+    return departure != NULL && departure_view(v, departure, r->acl);
+}
 
 void console_service_find(struct api_req *r, struct api_resource *res)
 {
@@ -25,9 +34,13 @@ void console_service_find(struct api_req *r, struct api_resource *res)
     const bool unfiltered = r->acl == NULL || (acl_check(r->acl, ACL_SERVICE, r->tail, ACL_READ) &&
                                                acl_check_all(r->acl, ACL_NODE, ACL_READ));
     res->status = 404;
-    res->error = handler_printf(r, "Service not found%s: %.*s",
-                                unfiltered ? "" : ", or the token lacks permission to read it",
-                                SLICE_ARGS(r->tail));
+    res->error =
+        departed_view(r, r->tail, &v)
+            ? handler_printf(r, "Service not found: %.*s, because %.*s", SLICE_ARGS(r->tail),
+                             SLICE_ARGS(view_reason(&v)))
+            : handler_printf(r, "Service not found%s: %.*s",
+                             unfiltered ? "" : ", or the token lacks permission to read it",
+                             SLICE_ARGS(r->tail));
 }
 
 static void put_dependencies(struct api_req *r, struct json *j, struct slice service)
@@ -37,7 +50,7 @@ static void put_dependencies(struct api_req *r, struct json *j, struct slice ser
     json_arr_member(j, "Reads");
     for (unsigned i = 0; i < n; i++) {
         struct view v;
-        if (service_view(r, rows[i].name, &v)) {
+        if (service_view(r, rows[i].name, &v) || departed_view(r, rows[i].name, &v)) {
             json_emit(j, "{Service:?,How:?,State:?", J(v.service->name), J(rows[i].how),
                       J(reg_state_name(v.state)));
             json_emit(j, "Healthy:?,Total:?,Why:?}", J(v.healthy), J(v.total), J(view_reason(&v)));

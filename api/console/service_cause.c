@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "api/console/consumers.h"
+#include "api/console/health/departures.h"
 #include "api/console/health/health_request.h"
 
 enum {
@@ -42,17 +43,20 @@ static struct outage outage_read(struct api_req *r, const struct health_service 
 {
     struct outage out = {0};
     struct view view;
-    if (!view_of(&view, service, r->acl) || view_failing(&view) == 0) {
+    if (!view_of(&view, service, r->acl)) {
         return out;
     }
-    struct health_instance *failing = calloc(view_failing(&view), sizeof *failing);
+    /* For its consumers, a service that is wholly in maintenance has failed. */
+    const bool is_drained = view.state == REG_IS_MAINTAINED;
+    const uint32_t n_failing = is_drained ? view.total : view_failing(&view);
+    struct health_instance *failing = n_failing > 0 ? calloc(n_failing, sizeof *failing) : NULL;
     if (failing == NULL) {
         return out;
     }
     uint32_t n = 0;
-    for (uint32_t i = 0; i < service->n && n < view_failing(&view); i++) {
+    for (uint32_t i = 0; i < service->n && n < n_failing; i++) {
         const struct health_instance *x = &service->instances[i];
-        if ((x->state == REG_IS_CRITICAL || x->state == REG_IS_AWAY) &&
+        if ((is_drained || x->state == REG_IS_CRITICAL || x->state == REG_IS_AWAY) &&
             view_includes(r->acl, service, x)) {
             failing[n++] = *x;
         }
@@ -116,6 +120,15 @@ static bool outage_can_explain(const struct outage *dependency, const struct out
             dependency->start_ms - consumer->start_ms <= ORDER_TOLERANCE_MS);
 }
 
+/* Returns the service @name, also if it has recently lost its last instance, or NULL. */
+static const struct health_service *dependency_find(const struct api_req *r, struct slice name)
+{
+    const struct health_snapshot *snapshot = health_request_snapshot(r);
+    const struct health_service *service = health_snapshot_find(snapshot, name);
+    const struct departure *departure = service == NULL ? departures_find(snapshot, name) : NULL;
+    return departure != NULL ? departure->service : service;
+}
+
 /* Returns the best dependency that can explain @consumer: a major outage, and then the earliest
  * one. It must also satisfy @accepts, unless that is NULL. */
 static struct outage best_dependency(struct api_req *r,
@@ -126,8 +139,7 @@ static struct outage best_dependency(struct api_req *r,
     const unsigned n = dependencies_of(r, consumer->service->name, &rows);
     struct outage best = {0};
     for (unsigned i = 0; i < n; i++) {
-        const struct outage other =
-            outage_of(r, health_snapshot_find(health_request_snapshot(r), rows[i].name));
+        const struct outage other = outage_of(r, dependency_find(r, rows[i].name));
         if (!outage_can_explain(&other, consumer) || (accepts != NULL && !accepts(r, &other))) {
             continue;
         }

@@ -5,6 +5,7 @@
 #include "api/console/handlers.h"
 #include "api/console/health/health_cache.h"
 #include "api/console/health/health_request.h"
+#include "api/console/service_outage.h"
 #include "api/console/service_row.h"
 #include "api/endpoints/common.h"
 #include "api/gateways/route_table.h"
@@ -17,6 +18,7 @@ struct service_sample {
     struct slice name, owner; /* valid during the read transaction */
     uint32_t instances[REG_STATES];
     unsigned routes;
+    bool is_unavailable;
 };
 struct service_samples {
     VECTOR(struct service_sample) list;
@@ -49,6 +51,7 @@ static bool service_metrics_add_registered(struct api_req *r, struct service_sam
             struct service_sample sample = {.name = view.service->name,
                                             .owner = service_meta(r, &view, "owner"),
                                             .routes = service_routes(r, view.service->name)};
+            sample.is_unavailable = service_outage_of(r, &view).is_unavailable;
             memcpy(sample.instances, view.count, sizeof sample.instances);
             ok = vector_push(&samples->list, &sample);
         }
@@ -56,8 +59,31 @@ static bool service_metrics_add_registered(struct api_req *r, struct service_sam
     return ok;
 }
 
-/* Adds the services that have only pinned routes. Returns false if memory is exhausted. */
-static bool service_metrics_add_routed(struct api_req *r, struct service_samples *samples)
+/* Adds the unavailable services that have lost their last instance, and records their names in
+ * @added. Returns false if memory is exhausted. */
+static bool service_metrics_add_departed(struct api_req *r,
+                                         struct service_samples *samples,
+                                         struct hash_map *added)
+{
+    const struct health_snapshot *snapshot = health_request_snapshot(r);
+    bool ok = true;
+    for (uint32_t i = 0; ok && i < snapshot->n_departures; i++) {
+        struct view view;
+        if (service_outage_of_departure(r, &snapshot->departures[i], &view)) {
+            const struct service_sample sample = {.name = view.service->name,
+                                                  .routes = service_routes(r, view.service->name),
+                                                  .is_unavailable = true};
+            ok = vector_push(&samples->list, &sample) &&
+                 hash_map_put(added, health_name_hash(sample.name), 0);
+        }
+    }
+    return ok;
+}
+
+/* Adds the other services that have only pinned routes. Returns false if memory is exhausted. */
+static bool service_metrics_add_routed(struct api_req *r,
+                                       struct service_samples *samples,
+                                       const struct hash_map *added)
 {
     struct slice previous = {NULL, 0};
     struct reg_iter it;
@@ -71,7 +97,8 @@ static bool service_metrics_add_routed(struct api_req *r, struct service_samples
         }
         previous = route.service;
         struct view view;
-        if (!service_view(r, route.service, &view)) {
+        if (!service_view(r, route.service, &view) &&
+            hash_map_find(added, health_name_hash(route.service)) == NULL) {
             const struct service_sample sample = {.name = route.service,
                                                   .routes = service_routes(r, route.service)};
             ok = vector_push(&samples->list, &sample);
@@ -156,6 +183,12 @@ static void service_metrics_put(struct api_req *r,
         service_metrics_begin_line(r, out, metric, &samples[i]);
         service_metrics_end_line(out, samples[i].routes);
     }
+    metric = service_metrics_put_header(out, "rollcall_service_unavailable",
+                                        "1 if the service has no usable instance, or else 0.");
+    for (size_t i = 0; i < count; i++) {
+        service_metrics_begin_line(r, out, metric, &samples[i]);
+        service_metrics_end_line(out, samples[i].is_unavailable);
+    }
     metric = service_metrics_put_header(out, "rollcall_service_info",
                                         "Always 1. A label holds the owner of the service.");
     for (size_t i = 0; i < count; i++) {
@@ -169,10 +202,14 @@ static void service_metrics_put(struct api_req *r,
 void service_metrics_render(struct api_req *r, struct buf *out)
 {
     struct service_samples samples = {0};
-    if (service_metrics_add_registered(r, &samples) && service_metrics_add_routed(r, &samples)) {
+    struct hash_map departed = {.len = 0};
+    if (service_metrics_add_registered(r, &samples) &&
+        service_metrics_add_departed(r, &samples, &departed) &&
+        service_metrics_add_routed(r, &samples, &departed)) {
         service_metrics_put(r, out, samples.list.items, samples.list.len);
     } else {
         out->failed = true;
     }
+    hash_map_fini(&departed);
     free(samples.list.items);
 }

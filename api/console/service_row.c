@@ -2,13 +2,14 @@
 #include "api/console/service_row.h"
 
 #include <search.h>
-#include <stdio.h>
 
 #include "api/console/consumers.h"
 #include "api/console/health/health_request.h"
 #include "api/console/health/intervals.h"
 #include "api/console/search_terms.h"
 #include "api/console/service_cause.h"
+#include "api/console/service_outage.h"
+#include "api/endpoints/common.h"
 #include "api/gateways/route_table.h"
 #include "base/text/json_emit.h"
 #include "registry/routes/route.h"
@@ -101,12 +102,14 @@ uint32_t service_flaps(const struct api_req *r, const struct view *v, int64_t no
 
 bool service_is_unhealthy(struct api_req *r, const struct view *v, int64_t now_ms)
 {
-    if (v->count[REG_IS_WARNING] > 0 || service_flaps(r, v, now_ms) > 0) {
+    if (v->count[REG_IS_WARNING] > 0 || service_flaps(r, v, now_ms) > 0 ||
+        service_outage_of(r, v).is_unavailable) {
         return true;
     }
     /* An unknown start is 0, so it exceeds the grace period. */
     return view_failing(v) > 0 &&
-           (v->healthy == 0 || now_ms - health_instance_since(r->reader, v->decisive) > GRACE_MS);
+           (api_flag(r, "immediate") ||
+            now_ms - health_instance_since(r->reader, v->decisive) > GRACE_MS);
 }
 
 unsigned service_routes(struct api_req *r, struct slice name)
@@ -160,13 +163,22 @@ void service_put_members(struct api_req *r, struct json *j, const struct view *v
 {
     char text[VIEW_MARKS_MAX];
     const uint32_t flaps = service_flaps(r, v, request_time_ms(r));
-    const bool only_flapping = flaps > 0 && v->state == REG_IS_PASSING;
-    json_emit(j, "Service:?,State:?,Healthy:?", J(v->service->name),
-              J(reg_state_name(only_flapping ? REG_IS_WARNING : v->state)), J(v->healthy));
+    const struct service_outage outage = service_outage_of(r, v);
+    enum reg_state state = v->state;
+    struct slice reason = view_reason(v);
+    if (outage.reason.len > 0) {
+        state = REG_IS_CRITICAL;
+        reason = outage.reason;
+    } else if (flaps > 0 && state == REG_IS_PASSING) {
+        state = REG_IS_WARNING;
+        reason = slice_str(handler_printf(r, "flapping: %u status changes in 10 minutes", flaps));
+    }
+    json_emit(j, "Service:?,State:?,Healthy:?", J(v->service->name), J(reg_state_name(state)),
+              J(v->healthy));
+    json_put_optional_bool(j, "Unavailable", outage.is_unavailable);
     json_emit(j, "Total:?,Marks:?,Since:?", J(v->total),
               J(slice_of(text, view_marks(v, text, marks))), J_TIME_MS(service_since(r, v)));
-    (void)snprintf(text, sizeof text, "flapping: %u status changes in 10 minutes", flaps);
-    json_emit(j, "Why:?,Flaps:?", J(only_flapping ? slice_str(text) : view_reason(v)), J(flaps));
+    json_emit(j, "Why:?,Flaps:?", J(reason), J(flaps));
 
     const struct health_service *cause = service_cause(r, v);
     json_key(j, "Cause");

@@ -2,11 +2,11 @@
  * the latest deregistration of an instance is found first. */
 #include "api/explain/deregistered.h"
 
+#include "api/console/health/deregistration.h"
 #include "api/console/health/health_request.h"
 #include "api/endpoints/common.h"
 #include "api/explain/explain.h"
 #include "api/history/author_name.h"
-#include "api/history/deregistration.h"
 #include "base/clock.h"
 #include "base/date.h"
 #include "base/text/json_emit.h"
@@ -26,6 +26,7 @@ struct instance {
     uint64_t index;
     int64_t ms;
     enum deregistration_cause cause;
+    const char *why;
     bool suggests_undo;
 };
 
@@ -112,6 +113,10 @@ static unsigned find_instances(struct api_req *r,
             found.server = api_copy(r, author_visible_server(r, &c.by));
         }
         found.cause = deregistration_cause(r->reader, log, &c.by, s);
+        found.why = deregistration_cause_texts[found.cause];
+        if (found.cause == DEREGISTERED_AFTER_FAILURE) {
+            found.why = handler_printf(r, "%s: %.*s", found.why, SLICE_ARGS(c.by.note));
+        }
         found.suggests_undo = found.cause == DEREGISTERED_BY_OPERATOR &&
                               !deregistered_is_synced(s) &&
                               !deregistration_is_final(r->reader, log, &c);
@@ -168,7 +173,7 @@ void deregistered_put(struct api_req *r, struct json *j, struct slice service)
         json_emit(j, "{ID:?,Node:?,Since:?", J(found[i].id), J(found[i].node),
                   J_TIME_MS(found[i].ms));
         json_emit(j, "By:?,Server:?,Why:?}", J(found[i].author), J(found[i].server),
-                  J(deregistration_cause_texts[found[i].cause]));
+                  J(found[i].why));
     }
     json_emit(j, "],GoneTotal:?,GoneTruncated:?", J(n), J_BOOL(n == FOUND_MAX));
     json_emit(j, "GoneReplaced:?,Undo:?", J(n - n_missing),
@@ -182,8 +187,7 @@ bool deregistered_describe_last(struct api_req *r, struct slice service, struct 
     if (find_instances(r, service, 0, &last, &n_missing) == 0) {
         return false;
     }
-    buf_printf(out, " Its last instance, %.*s, was %s", SLICE_ARGS(last->id),
-               deregistration_cause_texts[last->cause]);
+    buf_printf(out, " Its last instance, %.*s, was %s", SLICE_ARGS(last->id), last->why);
     if (last->author.len > 0 && last->cause == DEREGISTERED_BY_OPERATOR) {
         buf_printf(out, " by %.*s", SLICE_ARGS(last->author));
     }

@@ -354,11 +354,13 @@ void explain_render(struct api_req *r, struct buf *out)
     struct buf *note = api_buf(r);
     buf_printf(note, "%s%s%.*s", zones, gap, SLICE_ARGS(limits));
     explain_add_split_note(x, note);
-    routes_describe_problems(r, x->service, note);
+    struct buf *routes = api_buf(r);
+    routes_describe_problems(r, x->service, routes);
+    buf_printf(note, "%s%.*s", note->len > 0 && routes->len > 0 ? " " : "", SLICE_ARGS(*routes));
     explain_add_sync_note(x, note);
     explain_add_rejection_note(r, x->service, note);
     explain_add_xds_note(r, x->service, note);
-    json_emit(&j, "Note:?,ZoneNote:?", J(note), J(zones));
+    json_emit(&j, "Note:?,ZoneNote:?,RouteNote:?", J(note), J(zones), J(routes));
     outdated_syncs_put(x->syncs, &j);
     json_put_strs(&j, "Tags", summary.tags, summary.n_tags);
     /* Without this list, a response that lacks deregistered instances would look complete. */

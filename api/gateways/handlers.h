@@ -48,7 +48,7 @@ void routes_splits_render(struct api_req *r, struct buf *out);
 void routes_errors_find(struct api_req *r, struct api_resource *res);
 /* Writes the errors of the stored routes to the open array. formats/ renders the response. */
 void routes_put_stored_errors(struct api_req *r, struct json *j);
-/* Appends sentences about the rejected and the closed routes of @service to @note. */
+/* Appends sentences about the rejected, empty and closed routes of @service to @note. */
 void routes_describe_problems(struct api_req *r, struct slice service, struct buf *note);
 void routes_put_split_errors(struct api_req *r, struct json *j);
 

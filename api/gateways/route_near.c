@@ -52,6 +52,31 @@ static void near_tell(const struct reg_route *route,
     }
 }
 
+/* Returns why @route would match the path of @q with a small change, or NULL. */
+static const char *near_path_difference(const struct reg_route *route, struct route_query *q)
+{
+    struct buf other = BUF_INIT;
+    const char *difference = NULL;
+    if (q->path.len > 1 && q->path.p[q->path.len - 1] == '/') {
+        buf_add(&other, q->path.p, q->path.len - 1);
+    } else {
+        buf_printf(&other, "%.*s/", SLICE_ARGS(q->path));
+    }
+    if (buf_ok(&other) && route_takes_path(route, buf_slice(&other), &q->steps)) {
+        difference = "the path differs by a trailing slash";
+    }
+    buf_reset(&other);
+    for (size_t i = 0; i < q->path.len; i++) {
+        buf_add_char(&other, slice_lower(q->path.p[i]));
+    }
+    if (buf_ok(&other) && !slice_eq(buf_slice(&other), q->path) &&
+        route_takes_path(route, buf_slice(&other), &q->steps)) {
+        difference = "paths are case-sensitive";
+    }
+    buf_fini(&other);
+    return difference;
+}
+
 /* Routes behind @from that take the path: those that serve the request, or with @nearly the
  * others. */
 static void near_put(struct api_req *r,
@@ -67,8 +92,16 @@ static void near_put(struct api_req *r,
         const struct reg_route *route = &t->routes[i];
         struct buf because = BUF_INIT;
         near_tell(route, method, q->host, &because);
-        if ((because.len > 0) == nearly && acl_may(r->acl, ACL_SERVICE, route->service, ACL_READ) &&
-            route_takes_path(route, q->path, &q->steps)) {
+        const bool is_visible = acl_may(r->acl, ACL_SERVICE, route->service, ACL_READ);
+        const bool is_listed = is_visible && (because.len > 0) == nearly &&
+                               route_takes_path(route, q->path, &q->steps);
+        /* The steps of regular expressions are reserved for the real path. */
+        const char *difference =
+            is_visible && nearly && because.len == 0 && route->match != ROUTE_REGEX
+                ? near_path_difference(route, q)
+                : NULL;
+        if (is_listed || difference != NULL) {
+            buf_add_str(&because, difference != NULL ? difference : "");
             n++;
             if (nearly) {
                 json_obj(j);

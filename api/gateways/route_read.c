@@ -8,6 +8,7 @@
 #include "api/gateways/route_near.h"
 #include "api/gateways/route_path.h"
 #include "api/gateways/route_query.h"
+#include "api/gateways/route_reason.h"
 #include "api/gateways/route_settings.h"
 #include "api/gateways/rules/peers.h"
 #include "api/gateways/split_state.h"
@@ -223,7 +224,8 @@ void routes_match_find(struct api_req *r, struct api_resource *res)
     const struct route_table *t = route_table(r);
     const struct route_rule *rule = match(r, t, &q);
     const struct reg_route *route = rule != NULL ? rule->route : NULL;
-    res->index = reg_index(r->reader, REG_W_ROUTES, none);
+    /* Without a match, the response can describe a rejected route. */
+    res->index = reg_index(r->reader, route != NULL ? REG_W_ROUTES : REG_W_ROUTE_USE, none);
     handler_watch(res, REG_W_ROUTE_USE, none);
     res->is_long = res->at_once = route_query_is_spent(&q);
     if (route != NULL) {
@@ -303,46 +305,6 @@ static void put_matched_route(struct json *j,
     route_json(j, &route);
 }
 
-void routes_match_render(struct api_req *r, struct buf *out)
-{
-    struct route_query q;
-    struct json j = json_to(out);
-    route_query_get(r, &q);
-    const struct route_table *t = route_table(r);
-    const struct route_rule *rule = match(r, t, &q);
-    json_emit(&j, "{Route:");
-    if (rule != NULL) {
-        struct buf *seen = api_buf(r);
-        put_matched_route(&j, t, rule);
-        route_path_seen(seen, rule->route, q.target, q.path);
-        json_emit(&j, "Path:?", J(seen));
-    } else {
-        json_nil(&j);
-    }
-    route_put_near(r, &j, t, &q, rule != NULL ? &t->routes[rule->origin] : NULL);
-    const bool is_served = rule != NULL && rule->route->closure == ROUTE_NOT_CLOSED;
-    if (is_served) {
-        put_splits(r, &j, t, rule->origin);
-    }
-    json_emit(&j, "Instances:[");
-    if (is_served) {
-        (void)(put_instances(r, &j, t, rule->origin, false) ||
-               put_instances(r, &j, t, rule->origin, true));
-    }
-    json_emit(&j, "]}");
-    out->failed = out->failed || t == NULL || route_query_is_spent(&q);
-}
-
-/* ---- what is wrong ---- */
-
-void routes_errors_find(struct api_req *r, struct api_resource *res)
-{
-    const struct route_table *t = route_table(r);
-    res->index = reg_index(r->reader, REG_W_ROUTE_USE, none);
-    handler_watch(res, REG_W_ROUTE_USE, none);
-    res->is_long = t == NULL || t->n > ROUTES_LONG;
-}
-
 /* Return true if @e may be about an instance that the caller cannot see. The stored error names
  * the instance only by its ID, in the form that registry/routes/route_merge.c writes. */
 static bool error_is_hidden(struct api_req *r, const struct reg_route_error *e)
@@ -366,6 +328,110 @@ static bool error_is_hidden(struct api_req *r, const struct reg_route_error *e)
     reg_iter_end(&it);
     (void)reg_read_as(r->reader, as);
     return hidden;
+}
+
+/* Returns true if @e rejects a route of @service, and the caller may see it. An error at "route ID"
+ * is a remark on a valid route. */
+static bool error_rejects_route_of(struct api_req *r,
+                                   const struct reg_route_error *e,
+                                   struct slice service)
+{
+    return slice_ieq(e->service, service) && !slice_starts(e->where, SLICE_LIT("route ")) &&
+           (r->server->settings.route_imports || !route_where_is_import(e->where)) &&
+           !error_is_hidden(r, e);
+}
+
+/* Returns true if the metadata in which @e has found an error contains @text. The error has no
+ * path, and names the metadata in the form that registry/routes/route_merge.c writes. */
+static bool error_is_near(struct api_req *r, const struct reg_route_error *e, struct slice text)
+{
+    struct reg_iter it;
+    struct reg_service s;
+    struct buf *prefix = api_buf(r);
+    bool is_near = false;
+    reg_instances(r->reader, &it, e->service);
+    while (!is_near && reg_instances_next(&it, &s)) {
+        buf_reset(prefix);
+        buf_printf(prefix, "instance %.*s, Meta ", SLICE_ARGS(s.id));
+        if (slice_starts(e->where, buf_slice(prefix))) {
+            const struct slice key = slice_from(e->where, prefix->len);
+            const struct slice value =
+                reg_map_value(s.meta, handler_printf(r, "%.*s", SLICE_ARGS(key)));
+            is_near = value.len > 0 && memmem(value.p, value.len, text.p, text.len) != NULL;
+        }
+    }
+    reg_iter_end(&it);
+    return is_near;
+}
+
+/* Describes the first rejected route that mentions the first segment of @path. */
+static void describe_rejected_route(struct api_req *r, struct slice path, struct buf *out)
+{
+    enum { ERRORS_MAX = 100 };
+    const char *slash = path.len > 1 ? memchr(path.p + 1, '/', path.len - 1) : NULL;
+    const struct slice segment = slash != NULL ? slice_of(path.p, (size_t)(slash - path.p)) : path;
+    struct reg_iter it;
+    struct reg_route_error e;
+    const struct acl *caller = reg_read_as(r->reader, NULL); /* it would mark the response */
+    reg_route_errors(r->reader, &it);
+    for (unsigned i = 0; i < ERRORS_MAX && segment.len > 1 && reg_route_errors_next(&it, &e); i++) {
+        if (acl_may(r->acl, ACL_SERVICE, e.service, ACL_READ) &&
+            error_rejects_route_of(r, &e, e.service) && error_is_near(r, &e, segment)) {
+            buf_printf(out, "A route of %.*s for %.*s was rejected (%.*s): %s.",
+                       SLICE_ARGS(e.service), SLICE_ARGS(segment), SLICE_ARGS(e.where),
+                       route_message(e.text).text);
+            break;
+        }
+    }
+    reg_iter_end(&it);
+    (void)reg_read_as(r->reader, caller);
+}
+
+void routes_match_render(struct api_req *r, struct buf *out)
+{
+    struct route_query q;
+    struct json j = json_to(out);
+    route_query_get(r, &q);
+    const struct route_table *t = route_table(r);
+    const struct route_rule *rule = match(r, t, &q);
+    json_emit(&j, "{Route:");
+    if (rule != NULL) {
+        struct buf *seen = api_buf(r);
+        put_matched_route(&j, t, rule);
+        route_path_seen(seen, rule->route, q.target, q.path);
+        json_emit(&j, "Path:?", J(seen));
+    } else {
+        json_nil(&j);
+    }
+    route_put_near(r, &j, t, &q, rule != NULL ? &t->routes[rule->origin] : NULL);
+    const bool is_served = rule != NULL && rule->route->closure == ROUTE_NOT_CLOSED;
+    if (is_served) {
+        put_splits(r, &j, t, rule->origin);
+    }
+    struct buf *reason = api_buf(r);
+    if (rule == NULL) {
+        describe_rejected_route(r, q.path, reason);
+    } else if (is_served && t->peers[rule->origin] == 0) {
+        (void)route_describe_empty(r, &t->routes[rule->origin], reason); /* else it is omitted */
+    }
+    json_put_optional_str(&j, "Reason", buf_slice(reason));
+    json_emit(&j, "Instances:[");
+    if (is_served) {
+        (void)(put_instances(r, &j, t, rule->origin, false) ||
+               put_instances(r, &j, t, rule->origin, true));
+    }
+    json_emit(&j, "]}");
+    out->failed = out->failed || t == NULL || route_query_is_spent(&q);
+}
+
+/* ---- what is wrong ---- */
+
+void routes_errors_find(struct api_req *r, struct api_resource *res)
+{
+    const struct route_table *t = route_table(r);
+    res->index = reg_index(r->reader, REG_W_ROUTE_USE, none);
+    handler_watch(res, REG_W_ROUTE_USE, none);
+    res->is_long = t == NULL || t->n > ROUTES_LONG;
 }
 
 static void put_error(struct json *j, struct slice service, struct slice where, const char *text)
@@ -493,17 +559,6 @@ void routes_put_stored_errors(struct api_req *r, struct json *j)
     put_findings(r, j);
 }
 
-/* Returns true if @e rejects a route of @service, and the caller may see it. An error at "route ID"
- * is a remark on a valid route. */
-static bool error_rejects_route_of(struct api_req *r,
-                                   const struct reg_route_error *e,
-                                   struct slice service)
-{
-    return slice_ieq(e->service, service) && !slice_starts(e->where, SLICE_LIT("route ")) &&
-           (r->server->settings.route_imports || !route_where_is_import(e->where)) &&
-           !error_is_hidden(r, e);
-}
-
 void routes_describe_problems(struct api_req *r, struct slice service, struct buf *note)
 {
     struct reg_iter it;
@@ -522,9 +577,12 @@ void routes_describe_problems(struct api_req *r, struct slice service, struct bu
     (void)reg_read_as(r->reader, caller);
     struct reg_route route;
     bool has_closed = false; /* only then is the table needed */
+    bool has_empty = false;
     reg_routes(r->reader, &it, service);
-    while (!has_closed && reg_routes_next(&it, &route)) {
-        has_closed = route.closure != ROUTE_NOT_CLOSED;
+    while (reg_routes_next(&it, &route)) {
+        has_closed = has_closed || route.closure != ROUTE_NOT_CLOSED;
+        has_empty = has_empty || (!route.disabled && route_is_active(r, &route) &&
+                                  route_describe_empty(r, &route, note));
     }
     reg_iter_end(&it);
     const struct route_table *t = has_closed ? route_table(r) : NULL;

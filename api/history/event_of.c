@@ -2,9 +2,9 @@
  * its node, so it is computed from the tables before and after the change. */
 #include "api/history/event_of.h"
 
+#include "api/console/health/deregistration.h"
 #include "api/console/health/summary.h"
 #include "api/endpoints/common.h"
-#include "api/history/deregistration.h"
 #include "api/history/revision.h"
 #include "base/hash.h"
 #include "base/net/host.h"

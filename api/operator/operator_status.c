@@ -47,13 +47,27 @@ static void status_copy_problem(void *copies, const struct problem *problem)
     buf_add(copies, problem, sizeof *problem);
 }
 
+/* Returns the cause without the details at its end that @acl cannot read. */
+static struct slice status_visible_cause(const struct acl *acl, const struct problem *problem)
+{
+    const char *details = NULL;
+    if (problem->condition == CONDITION_ROUTE_WAITING && !status_may_read_all(acl, ACL_SERVICE)) {
+        details = strstr(problem->cause, ", because "); /* they name the other service */
+    } else if (!acl_may(acl, ACL_ACL, SLICE_LIT(""), ACL_READ)) {
+        details = strstr(problem->cause, PROBLEM_TOKEN_DESCRIPTION);
+    }
+    return details == NULL ? slice_str(problem->cause)
+                           : slice_of(problem->cause, (size_t)(details - problem->cause));
+}
+
 static void status_put_problem(struct api_req *r, struct json *j, const struct problem *problem)
 {
     const struct condition_row *row = &conditions[problem->condition];
     const bool is_of_cluster = problem->source == FROM_STORE;
     const char *node = problem->node[0] != '\0' || is_of_cluster ? problem->node : r->server->node;
     json_emit(j, "{Condition:?,Severity:?,Node:?,Subject:?,Cause:?", J(row->name),
-              J(severity_names[row->severity]), J(node), J(problem->subject), J(problem->cause));
+              J(severity_names[row->severity]), J(node), J(problem->subject),
+              J(status_visible_cause(r->acl, problem)));
     json_emit(j, "NextStep:?,Since:?,UnsafeToRestart:?}", J(problem_next_step(problem)),
               J_TIME_MS(problem->since_ms), J_BOOL(problem_is_unsafe(problem)));
 }

@@ -126,9 +126,9 @@ const struct condition_row conditions[CONDITION_COUNT] = {
         "Correct the route. If the cause names another version of the service, give both versions "
         "the same protection, or roll back the release. Completing the release removes protection "
         "that the new version lacks. GET /v1/routes/errors lists all errors."),
-    ROW(ROUTE_WAITING, "route_waiting", WARNING, ALL_SERVICES, 0, 30,
-        "Change or remove the waiting route, or run the command in the cause. `rollcall routes "
-        "conflicts` lists all waiting routes."),
+    ROW(ROUTE_WAITING, "route_waiting", WARNING, SERVICE, 0, 30,
+        "Change or remove the waiting route, or ask the owner of the other route to release it. "
+        "`rollcall routes conflicts` lists all waiting routes."),
     ROW(SPLIT_OUTAGE, "split_outage", CRITICAL, INSTANCES, 0, 0,
         "Start or repair the instances that have a share, or change or delete the split with "
         "`rollcall routes split`."),
@@ -156,6 +156,12 @@ const struct condition_row conditions[CONDITION_COUNT] = {
     ROW(QUERY_TOKEN, "query_token", WARNING, QUERY, 0, 0,
         "Find the query with GET /v1/query. Store a working token in it with PUT /v1/query/ID, or "
         "delete it."),
+    ROW(TOKEN_REFUSED, "token_refused", WARNING, OPERATOR, ON_AGENTS, 0,
+        "Give that client a valid token. Until then, a gateway or a library keeps its last "
+        "instances."),
+    ROW(TOKEN_EXPIRING, "token_expiring", WARNING, OPERATOR, ON_AGENTS, 0,
+        "Create a new token, and give it to the clients that use this one. `rollcall acl token "
+        "read -accessor-id=ID` shows its permissions."),
     ROW(RELOAD_FAILED, "reload_failed", WARNING, OPERATOR,
         UNSAFE_ON_SERVER | ON_AGENTS | SOURCE_LOGS, 0,
         "Correct the files, check them with `rollcall validate`, and reload. The agent may not "

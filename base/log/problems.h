@@ -21,6 +21,10 @@ enum {
  * service. /v1/x/explain finds the problems of a service by it. */
 #define PROBLEM_REJECTED_SERVICE "The servers reject a registration of the service \"%.*s\""
 
+/* Ends the cause of CONDITION_TOKEN_REFUSED and CONDITION_TOKEN_EXPIRING, and precedes the token's
+ * description. /v1/x/status shows the description only with acl:read. */
+#define PROBLEM_TOKEN_DESCRIPTION ". Its description is: "
+
 /* The source of a problem decides when it ends, and whether other agents receive it. */
 enum problem_source {
     /* These end with the first problems_end_round() without a report. Every server finds those of

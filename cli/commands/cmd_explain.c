@@ -5,6 +5,7 @@
 #include "base/escape.h"
 #include "cli/columns.h"
 #include "cli/notice.h"
+#include "cli/service_table.h"
 #include "cli/show.h"
 
 enum {
@@ -50,6 +51,14 @@ static const struct flag explain_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
+static void explain_add_omitted(struct buf *out, const json_t *rows, long long total)
+{
+    const long long omitted = total - (long long)json_array_size(rows);
+    if (omitted > 0) {
+        buf_printf(out, "... and %lld more\n", omitted);
+    }
+}
+
 /* Adds the table of @rows, and the number of rows that the server has omitted from @total. */
 static void explain_add_page(struct buf *out,
                              const struct column *columns,
@@ -57,11 +66,8 @@ static void explain_add_page(struct buf *out,
                              const json_t *rows,
                              long long total)
 {
-    const long long omitted = total - (long long)json_array_size(rows);
     columns_print(out, columns, n_columns, rows);
-    if (omitted > 0) {
-        buf_printf(out, "... and %lld more\n", omitted);
-    }
+    explain_add_omitted(out, rows, total);
 }
 
 /* Adds the failure text of the stage that omits @instance, and the server's explanation. */
@@ -213,21 +219,6 @@ static void explain_pretty(struct buf *out, const json_t *root)
 
 /* ---- all services ---- */
 
-static void cell_healthy(struct table *t, const json_t *service)
-{
-    table_printf(t, "%lld of %lld", object_int(service, "Healthy"), object_int(service, "Total"));
-}
-
-static void cell_service_reason(struct table *t, const json_t *service)
-{
-    const char *cause = object_str(json_object_get(service, "Cause"), "Service");
-    if (cause[0] != '\0') {
-        table_printf(t, "its dependency %s is failing: %s", cause, object_str(service, "Why"));
-    } else {
-        table_add_str(t, object_str(service, "Why"));
-    }
-}
-
 static void cell_node_state(struct table *t, const json_t *node)
 {
     const char *state = object_str(node, "State");
@@ -262,12 +253,6 @@ static void explain_add_no_problems(struct buf *out, const json_t *root)
 
 static void explain_all_pretty(struct buf *out, const json_t *root)
 {
-    static const struct column service_columns[] = {
-        {"Service", "Service", cell_value, WRAP},
-        {"Healthy", NULL, cell_healthy, NO_WRAP},
-        {"Since", "Since", cell_time, NO_WRAP},
-        {"Reason", NULL, cell_service_reason, WRAP},
-    };
     static const struct column node_columns[] = {
         {"Node", "Node", cell_value, WRAP},
         {"State", NULL, cell_node_state, NO_WRAP},
@@ -283,8 +268,9 @@ static void explain_all_pretty(struct buf *out, const json_t *root)
     if (object_int(root, "NeedsTotal") == 0) {
         explain_add_no_problems(out, root);
     } else {
-        explain_add_page(out, COLUMNS(service_columns), json_object_get(root, "Needs"),
-                         object_int(root, "NeedsTotal"));
+        const json_t *services = json_object_get(root, "Needs");
+        service_table_add(out, services);
+        explain_add_omitted(out, services, object_int(root, "NeedsTotal"));
     }
     const json_t *nodes = json_object_get(root, "UnhealthyNodes");
     if (json_array_size(nodes) > 0) {

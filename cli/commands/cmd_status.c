@@ -1,8 +1,9 @@
-/* status: lists the present and coming problems of the cluster. */
+/* status: lists the unhealthy services, and the present and coming problems of the cluster. */
 #include "base/clock.h"
 #include "base/date.h"
 #include "base/escape.h"
 #include "base/log/conditions.h"
+#include "cli/service_table.h"
 #include "cli/show.h"
 #include "cli/terminal.h"
 
@@ -77,6 +78,58 @@ static size_t status_add_condition(struct buf *out, const json_t *root, size_t f
     }
     escape_line(out, "  Next step: %s", object_str(head, "NextStep"));
     return end;
+}
+
+/* Adds the unhealthy services to @root, as Services and ServicesTotal. The problems of the cluster
+ * need no leader, so this request accepts stale data, and its failure is only a warning. */
+static void status_read_services(struct cli_call *call, json_t *root)
+{
+    call->client.stale = true;
+    struct cli_request *q = cli_get(call, "/v1/x/overview?");
+    cli_param_if(q, true, "immediate");
+    if (cli_send(q, "Warning: unhealthy services are not listed")) {
+        /* Without memory, the members are absent. */
+        (void)json_object_set(root, "Services", json_object_get(q->json, "Needs"));
+        (void)json_object_set(root, "ServicesTotal", json_object_get(q->json, "NeedsTotal"));
+    }
+}
+
+/* Appends the table of the services that are unavailable, or of the other unhealthy ones. */
+static void status_add_services(struct buf *out, const json_t *root, bool unavailable)
+{
+    const json_t *services = json_object_get(root, "Services");
+    json_t *rows = json_array();
+    for (size_t i = 0; i < json_array_size(services); i++) {
+        json_t *service = json_array_get(services, i);
+        if (object_bool(service, "Unavailable") == unavailable) {
+            (void)json_array_append(rows, service); /* without memory, the table is shorter */
+        }
+    }
+    if (json_array_size(rows) > 0) {
+        buf_printf(out, "%s%s:\n", out->len > 0 ? "\n" : "",
+                   unavailable ? "Services without a usable instance" : "Degraded services");
+        service_table_add(out, rows);
+    }
+    json_decref(rows);
+}
+
+static void status_add_text(struct buf *out, const json_t *root, bool all)
+{
+    const long long listed = (long long)json_array_size(json_object_get(root, "Services"));
+    status_add_services(out, root, true);
+    status_add_services(out, root, false);
+    if (object_int(root, "ServicesTotal") > listed) {
+        buf_printf(out, "... and %lld more\n", object_int(root, "ServicesTotal") - listed);
+    }
+    buf_add_str(out, listed > 0 ? "Next step: Run `rollcall explain SERVICE`.\n" : "");
+    for (size_t at = 0; at < json_array_size(json_object_get(root, "Problems"));) {
+        buf_add_str(out, out->len > 0 ? "\n" : "");
+        at = status_add_condition(out, root, at, all);
+    }
+    /* A scheduled job then prints nothing while the cluster is healthy. */
+    if (out->len == 0 && !object_bool(root, "FilteredByACLs") && terminal_width() > 0) {
+        buf_add_str(out, "No problems.\n");
+    }
 }
 
 /* Prints on standard error why the list may be incomplete. */
@@ -175,18 +228,11 @@ static bool status_needs_attention(const json_t *root)
 static int status_show(struct cli_call *call, const json_t *root)
 {
     const struct status_values *v = call->values;
-    const size_t count = json_array_size(json_object_get(root, "Problems"));
-    const bool has_problems = count > 0 || object_bool(root, "FilteredByACLs");
     int failure;
     if (cli_format_is_json(v->format)) {
         failure = cli_show_json(call, v->format, root, NULL);
     } else {
-        for (size_t at = 0; at < count;) {
-            buf_add_str(&call->out, at > 0 ? "\n" : "");
-            at = status_add_condition(&call->out, root, at, v->all);
-        }
-        /* A scheduled job then prints nothing while the cluster is healthy. */
-        buf_add_str(&call->out, !has_problems && terminal_width() > 0 ? "No problems.\n" : "");
+        status_add_text(&call->out, root, v->all);
         failure = cli_flush(call);
     }
     status_report_gaps(call, root);
@@ -202,6 +248,7 @@ static int status_run(struct cli_call *call)
     }
     struct cli_request *q = cli_get(call, "/v1/x/status");
     if (cli_try(q) && json_is_array(json_object_get(q->json, "Problems"))) {
+        status_read_services(call, q->json);
         return status_show(call, q->json);
     }
     json_t *root = q->rc != 0 ? status_without_access(call, q) : NULL;
@@ -226,13 +273,15 @@ static int status_run(struct cli_call *call)
 const struct cli_command cli_status = {
     .name = "status",
     .extra_args_advice = "To diagnose one service, run `rollcall explain SERVICE`.",
-    .synopsis = "List the cluster's problems and warnings",
+    .synopsis = "List unhealthy services and the cluster's problems",
     .help =
-        "Lists the problems of the servers, client agents, gateways and syncs, each with its cause "
-        "and the next step. It works without a leader. The exit status is 0 if there is no "
-        "problem or only a notice, 1 if there is a problem, and 2 if the status cannot be read. "
-        "Unhealthy services are not listed; use `rollcall explain` for them. If there is no "
-        "problem, the command prints nothing unless its output is a terminal.",
+        "Run this command first in an incident. It lists the services without a usable instance "
+        "and the degraded services. It then lists the problems of the servers, client agents, "
+        "gateways, routes, tokens and syncs, each with its cause and the next step. It works "
+        "without a leader. The exit status is 0 if the cluster has no problem or only a notice, 1 "
+        "if it has a problem, and 2 if the status cannot be read. An unhealthy service does not "
+        "change the exit status. If there is nothing to list, the command prints nothing unless "
+        "its output is a terminal.",
     .example =
         "rollcall status\n"
         "rollcall status -format=json",

@@ -132,8 +132,15 @@ static void pretty_match(struct buf *out, const json_t *root)
 {
     const json_t *route = json_object_get(root, "Route");
     const json_t *instances = json_object_get(root, "Instances");
+    const char *reason = object_str(root, "Reason");
     if (!json_is_object(route)) {
-        buf_add_str(out, "No route matches this request.\n");
+        const json_t *nearly = json_object_get(root, "Nearly");
+        escape_line(out, "No route matches this request.%s%s", *reason != '\0' ? " " : "", reason);
+        for (size_t i = 0; i < json_array_size(nearly); i++) {
+            const json_t *near = json_array_get(nearly, i);
+            escape_line(out, "The route %s of %s does not match: %s.", object_str(near, "ID"),
+                        object_str(near, "Service"), object_str(near, "Because"));
+        }
         return;
     }
     columns_print(out, COLUMNS(route_columns), route);
@@ -159,7 +166,9 @@ static void pretty_match(struct buf *out, const json_t *root)
         escape_line(out, "The traffic split of %s is %s. Instances without a share are omitted.",
                     object_str(split, "Service"), object_str(split, "Split"));
     }
-    if (json_array_size(instances) == 0) {
+    if (*reason != '\0') {
+        escape_line(out, "%s", reason);
+    } else if (json_array_size(instances) == 0) {
         buf_printf(out, "The service has no healthy instance%s.\n",
                    json_array_size(splits) > 0 ? " with a share" : "");
     }

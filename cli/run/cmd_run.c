@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/duration.h"
+#include "base/net/run_notes.h"
 #include "cli/child_posix.h"
 #include "cli/object.h"
 #include "cli/run/run_definition.h"
@@ -147,7 +148,7 @@ static int run_supervise(struct run *r, struct cli_call *call)
     char result[64];
     const int failure = run_program_start(&r->stop.program, call);
     if (failure != 0) {
-        run_finish(r, cli_sprintf(call, "program could not start (exit status %d)", failure));
+        run_finish(r, cli_sprintf(call, RUN_NOTE_NOT_STARTED " (exit status %d)", failure));
         return failure;
     }
     do {
@@ -156,11 +157,11 @@ static int run_supervise(struct run *r, struct cli_call *call)
     const int status = r->stop.program.status;
     child_result(status, result);
     const bool is_interrupted = WIFSIGNALED(status) && WTERMSIG(status) == SIGINT; /* Ctrl-C */
-    const char *event = r->stop.state != RUN_RUNNING || is_interrupted ? "stopped on request"
-                        : status == 0                                  ? "exited"
-                                                                       : "failed";
-    run_finish(r, cli_sprintf(call, "program %s (%s)", event,
-                              result[0] != '\0' ? result : "exit status 0"));
+    const char *event = r->stop.state != RUN_RUNNING || is_interrupted ? RUN_NOTE_STOPPED
+                        : status == 0                                  ? RUN_NOTE_EXITED
+                                                                       : RUN_NOTE_FAILED;
+    run_finish(r,
+               cli_sprintf(call, "%s (%s)", event, result[0] != '\0' ? result : "exit status 0"));
     return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
 }
 

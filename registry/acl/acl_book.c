@@ -268,6 +268,7 @@ static int read_token(struct acl_book *b, const unsigned char hash[REG_ACL_HASH]
         const struct slice service = acl_sole_identity(b->rd, &token);
         f->service = service.len > 0 ? strndup(service.p, service.len) : NULL;
         f->expires_ns = token.expires_ns;
+        acl_known_add(b->config->used, &token);
         memcpy(f->accessor, token.id.p, token.id.len < UUID_LEN ? token.id.len : UUID_LEN);
     }
     reg_read_end(b->rd);

@@ -2,6 +2,7 @@
  * so that concurrent requests for one snapshot build it once. */
 #include "api/console/health/health_cache.h"
 
+#include "api/console/health/departures.h"
 #include "api/console/health/intervals.h"
 #include "base/clock.h"
 #include "registry/catalog/service_names.h"
@@ -156,12 +157,12 @@ static struct health_snapshot *build(struct health_cache *cache,
     const bool stays_calm = has_diff && diff.list.len == 0 && base->index < index &&
                             base->flapping_complete && base->flapping.len == 0;
     transitions_fini(&diff);
-    if (snapshot != NULL && stays_calm) {
-        snapshot->flapping_complete = true;
-    } else if (snapshot == NULL || !add_flapping(cache, q, snapshot)) {
+    if (snapshot == NULL || !departures_read(snapshot, q->rd, base, q->ms) ||
+        (!stays_calm && !add_flapping(cache, q, snapshot))) {
         health_snapshot_unref(snapshot);
         return NULL;
     }
+    snapshot->flapping_complete = snapshot->flapping_complete || stays_calm;
     pthread_mutex_lock(&cache->lock);
     const unsigned slot =
         reg_read_is_historical(q->rd) ? 1 + cache->next_historical++ % HISTORICAL_MAX : 0;

@@ -2,6 +2,7 @@
  * transitions and those that are not passing, whose output can change without a transition. */
 #include "api/console/health/health_snapshot.h"
 
+#include "api/console/health/departures.h"
 #include "api/console/health/summary.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/service_names.h"
@@ -182,6 +183,16 @@ struct health_service *health_service_read(struct reg_reader *rd, struct slice k
     struct health_service *service = builder_finish(&b, key, name);
     reg_iter_end(&it);
     return service;
+}
+
+struct health_service *health_service_of_one(const struct reg_service *instance,
+                                             struct health_instance state,
+                                             struct slice reason)
+{
+    struct builder b = {0};
+    struct reg_service_key key;
+    builder_add(&b, state, instance->node, instance->id, reason);
+    return builder_finish(&b, reg_service_key(&key, instance->name), instance->name);
 }
 
 static struct health_service *service_ref(struct health_service *s)
@@ -390,6 +401,10 @@ void health_snapshot_unref(struct health_snapshot *snapshot)
     for (uint32_t i = 0; i < snapshot->n; i++) {
         health_service_unref(snapshot->services[i]);
     }
+    for (uint32_t i = 0; i < snapshot->n_departures; i++) {
+        health_service_unref(snapshot->departures[i].service);
+    }
+    free(snapshot->departures);
     health_service_unref(snapshot->nodes);
     buf_fini(&snapshot->flapping);
     free(snapshot->services);

@@ -45,6 +45,8 @@ struct health_snapshot {
     struct health_service *nodes; /* the nodes whose own checks fail, as instances without an ID */
     struct buf flapping;          /* struct flapping; filled by health_cache.c */
     bool flapping_complete;       /* it covers its whole window */
+    uint32_t n_departures;
+    struct departure *departures; /* departures.h; filled by health_cache.c, or NULL */
     uint32_t n;
     struct health_service **services; /* sorted by key */
 };
@@ -64,6 +66,10 @@ const struct health_service *health_snapshot_find(const struct health_snapshot *
 
 /* Read the service @key through the ACLs of @rd. Returns NULL if memory is exhausted. */
 struct health_service *health_service_read(struct reg_reader *rd, struct slice key);
+/* Return a service with only @instance, in the given @state. Returns NULL without memory. */
+struct health_service *health_service_of_one(const struct reg_service *instance,
+                                             struct health_instance state,
+                                             struct slice reason);
 void health_service_unref(struct health_service *s); /* accepts NULL */
 
 struct slice health_instance_node(const struct health_service *s, const struct health_instance *x);

@@ -9,6 +9,7 @@
 #include "api/http/request/etag.h"
 #include "api/http/request/event_stream.h"
 #include "api/http/request/missing_rules.h"
+#include "api/http/request/token_refusal.h"
 #include "base/log/problems.h"
 
 static const char text_plain[] = "text/plain; charset=utf-8";
@@ -118,6 +119,9 @@ static void response_send(struct request *r, struct answer *answer, bool discard
     assert(!r->has_responded);
     request_audit(r, answer->status, is_refusal ? buf_slice(&answer->body) : SLICE_LIT(""));
     response_report_rejection(r, answer);
+    if (answer->status == 403) {
+        token_refusal_report(r, buf_slice(&answer->body));
+    }
     r->has_responded = true;
     answer = event_stream_convert_error(r, etag_check(r, answer));
     buf_add_slice(&answer->head, buf_slice(&r->extra));

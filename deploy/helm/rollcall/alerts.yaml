@@ -276,10 +276,13 @@ groups:
         expr: max by (job, namespace, datacenter, service_name, owner) (timestamp(rollcall_service_info{owner!=""}) or rollcall_service_info)
       - record: rollcall:service_owner
         expr: topk by (job, namespace, service_name) (1, last_over_time(rollcall:service_owner:seen[1h]))
+      - record: rollcall:service_unavailable
+        expr: max by (job, namespace, datacenter, service_name) (rollcall_service_unavailable) == 1
       # These three are 0 or 1 while the service has instances, and are absent otherwise.
       - record: rollcall:service_down
         expr: |
-          (sum without (state) (rollcall:service_instances{state=~"passing|warning"}) == bool 0)
+          rollcall:service_unavailable and rollcall:service_instances:all > 0
+          or (sum without (state) (rollcall:service_instances{state=~"passing|warning"}) == bool 0)
             * (rollcall:service_instances:failing > bool 0) and rollcall:service_instances:all > 0
       - record: rollcall:service_degraded
         expr: 2 * rollcall:service_instances:failing >= bool (rollcall:service_instances:all > 0)
@@ -291,6 +294,7 @@ groups:
       - record: rollcall:service_expected
         expr: |
           rollcall:service_routes > 0
+          or rollcall:service_unavailable unless rollcall:service_instances:all > 0
           or rollcall:service_down == 1 and on (job, namespace, service_name) ALERTS{alertname="RollcallServiceDown", alertstate="firing"}
       # No instance is known. This is also true while no server can be scraped.
       - record: rollcall:service_missing
@@ -315,7 +319,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Service {{ $labels.service_name }} has lost all its instances in {{ $labels.datacenter }}
-          description: The service was down or had routes, and its last instance was deregistered. Run "rollcall explain {{ $labels.service_name }}" for the cause.
+          description: The service was down, has crashed or had callers, and its last instance was deregistered. Run "rollcall explain {{ $labels.service_name }}" for the cause.
       - alert: RollcallServiceDown
         expr: |
           max by (job, namespace, datacenter, service_name, owner) (ALERTS{alertname="RollcallServiceDown", alertstate="firing"})
@@ -328,7 +332,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Service {{ $labels.service_name }} has no healthy instance in {{ $labels.datacenter }}
+          summary: Service {{ $labels.service_name }} has no usable instance in {{ $labels.datacenter }}
           description: Lookups of healthy instances return nothing. Run "rollcall explain {{ $labels.service_name }}" for the cause.
       - alert: RollcallRouteWithoutBackend
         expr: |

@@ -102,6 +102,18 @@ SCENARIOS = {
         Phase(1, ABSENT),
         Phase(2, ABSENT, [GONE]),
     ],
+    "all programs crash": [
+        HEALTHY,
+        Phase(1, web(owner="", unavailable=1)),
+        Phase(3, web(owner="", unavailable=1), [GONE]),
+        HEALTHY,
+    ],
+    "a service with callers is wholly in maintenance": [
+        HEALTHY,
+        Phase(1, web(maintenance=3, unavailable=1)),
+        Phase(2, web(maintenance=3, unavailable=1), [DOWN]),
+        HEALTHY,
+    ],
     "a job starts as critical and ends": [Phase(0.5, web(critical=1)), HEALTHY, Phase(5, ABSENT)],
     "a retired service is forgotten after an hour": [
         ROUTED,
@@ -173,6 +185,7 @@ def server_samples(phase, number):
             name = f'rollcall_service_instances{{{labels},state="{state}"}}'
             samples[name] = exported.get(state, 0)
         samples[f"rollcall_service_routes{{{labels}}}"] = exported["routes"]
+        samples[f"rollcall_service_unavailable{{{labels}}}"] = exported.get("unavailable", 0)
         owner = f',owner="{exported["owner"]}"' if exported["owner"] else ""
         samples[f"rollcall_service_info{{{labels}{owner}}}"] = 1
     return samples

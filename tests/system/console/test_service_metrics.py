@@ -27,16 +27,17 @@ def scrape(node, **options):
             name, labels, value = SAMPLE.fullmatch(line).groups()
             assert name == families[-1] and f"{name}{{{labels}}}" not in series, line
             series[f"{name}{{{labels}}}"] = int(value)
-    assert len(set(families)) == len(families) == 3
+    assert len(set(families)) == len(families) == 4
     return series
 
 
-def service(name, owner="", routes=0, **counts):
+def service(name, owner="", routes=0, unavailable=0, **counts):
     """Return the series of one service."""
     labels = f'datacenter="dc1",service_name="{name}"'
     return {
         **{f'rollcall_service_instances{{{labels},state="{s}"}}': counts.get(s, 0) for s in STATES},
         f"rollcall_service_routes{{{labels}}}": routes,
+        f"rollcall_service_unavailable{{{labels}}}": unavailable,
         f'rollcall_service_info{{{labels},owner="{owner}"}}': 1,
     }
 

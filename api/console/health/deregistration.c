@@ -1,7 +1,8 @@
-#include "api/history/deregistration.h"
+#include "api/console/health/deregistration.h"
 
-#include "api/history/author_name.h"
 #include "base/clock.h"
+#include "base/net/run_notes.h"
+#include "base/net/url.h"
 #include "registry/catalog/agent_marks.h"
 #include "registry/catalog/condition.h"
 #include "registry/catalog/handover.h"
@@ -16,7 +17,9 @@ const char *const deregistration_cause_texts[] = {
     [DEREGISTERED_BY_ITSELF] = "deregistered by the instance itself",
     [DEREGISTERED_AS_CRITICAL] = "deregistered because its check was critical for too long",
     [DEREGISTERED_WITH_AGENT] = "deregistered with the node of its client agent",
-    [DEREGISTERED_AS_SUPERSEDED] = "deregistered because its ID was registered at a new address"};
+    [DEREGISTERED_AS_SUPERSEDED] = "deregistered because its ID was registered at a new address",
+    [DEREGISTERED_AFTER_FAILURE] = "deregistered after a crash",
+    [DEREGISTERED_AFTER_EXIT] = "deregistered after a normal exit"};
 
 /* Returns true if @a and @b are one instance that was registered through two servers. Its port can
  * differ, and so can its origin, because a server keeps an instance at its own address as a local
@@ -93,6 +96,16 @@ enum deregistration_cause deregistration_cause(struct reg_reader *rd,
     if (lacks_agent && reg_node_is_client_agent(rd, s->node)) {
         return DEREGISTERED_WITH_AGENT;
     }
+    if (slice_starts(by->note, SLICE_LIT(RUN_NOTE_FAILED)) ||
+        slice_starts(by->note, SLICE_LIT(RUN_NOTE_NOT_STARTED))) {
+        return DEREGISTERED_AFTER_FAILURE;
+    }
+    if (slice_starts(by->note, SLICE_LIT(RUN_NOTE_EXITED))) {
+        return DEREGISTERED_AFTER_EXIT;
+    }
+    if (slice_starts(by->note, SLICE_LIT(RUN_NOTE_STOPPED))) {
+        return DEREGISTERED_BY_ITSELF;
+    }
     reg_condition(rd, s, &c);
     if (by->address.len + by->accessor.len == 0) {
         if (slice_starts(by->note, SLICE_LIT(REG_SUPERSEDED_NOTE))) {
@@ -101,7 +114,8 @@ enum deregistration_cause deregistration_cause(struct reg_reader *rd,
         return c.state == REG_IS_CRITICAL ? DEREGISTERED_AS_CRITICAL : DEREGISTERED_BY_OPERATOR;
     }
     /* Every host has the loopback address, so that address identifies no instance. */
-    return author_server(by).len == 0 && reg_same_ip(by->address, s->address)
+    return (by->server.len == 0 || !url_is_loopback(by->address)) &&
+                   reg_same_ip(by->address, s->address)
                ? DEREGISTERED_BY_ITSELF
                : DEREGISTERED_BY_OPERATOR;
 }

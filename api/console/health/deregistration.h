@@ -1,15 +1,17 @@
 /* Classifies the deregistration of an instance. Call these functions inside a read transaction. */
-#ifndef API_HISTORY_DEREGISTRATION_H_
-#define API_HISTORY_DEREGISTRATION_H_
+#ifndef API_CONSOLE_HEALTH_DEREGISTRATION_H_
+#define API_CONSOLE_HEALTH_DEREGISTRATION_H_
 
 #include "registry/history/changelog.h"
 
 enum deregistration_cause {
     DEREGISTERED_BY_OPERATOR,
-    DEREGISTERED_BY_ITSELF,    /* as an application does when it shuts down */
-    DEREGISTERED_AS_CRITICAL,  /* by DeregisterCriticalServiceAfter */
-    DEREGISTERED_WITH_AGENT,   /* the node of its client agent was removed */
-    DEREGISTERED_AS_SUPERSEDED /* its ID was registered at another address */
+    DEREGISTERED_BY_ITSELF,     /* as an application does when it shuts down */
+    DEREGISTERED_AS_CRITICAL,   /* by DeregisterCriticalServiceAfter */
+    DEREGISTERED_WITH_AGENT,    /* the node of its client agent was removed */
+    DEREGISTERED_AS_SUPERSEDED, /* its ID was registered at another address */
+    DEREGISTERED_AFTER_FAILURE, /* by `rollcall run`, whose program has failed */
+    DEREGISTERED_AFTER_EXIT     /* by `rollcall run`, whose program has exited with status 0 */
 };
 extern const char *const deregistration_cause_texts[]; /* each starts with "deregistered" */
 
