@@ -207,9 +207,9 @@ static bool lookup_note_demand(struct lookup *lookup, struct slice name)
     struct reg_service any;
     reg_instances(lookup->rd, &it, name);
     const bool exists = reg_instances_next_on_any_node(&it, &any);
-    if (exists) {
-        lookup->subject = demand_learn(lookup->rd, any.name);
-    }
+    /* An unknown name is not learned, so only a service that has lost its instances is counted. */
+    lookup->subject =
+        exists ? demand_learn(lookup->rd, any.name) : demand_subject(DEMAND_SERVICE, name);
     reg_iter_end(&it);
     return exists;
 }

@@ -76,9 +76,10 @@ void acl_known_add(struct acl_used *u, const struct reg_acl *token)
     if (u == NULL || token->secret.len != REG_ACL_HASH) {
         return;
     }
+    /* A client agent gets no method, but a TTL for a token from a login. */
     struct acl_known known = {.created_ns = token->created_ns,
                               .expires_ns = token->expires_ns,
-                              .is_from_login = token->method.len > 0};
+                              .is_from_login = token->method.len > 0 || token->ttl_ns != 0};
     memcpy(known.hash, token->secret.p, REG_ACL_HASH);
     problem_copy_text(known.accessor, sizeof known.accessor, token->id);
     problem_copy_text(known.description, sizeof known.description, token->description);

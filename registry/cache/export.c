@@ -322,6 +322,9 @@ static void export_acl(struct reading *reading, const struct reg_acl *acl)
     stripped.config = slice_of(NULL, 0);
     stripped.description = slice_of(NULL, 0);
     stripped.method = slice_of(NULL, 0);
+    if (acl->kind == REG_ACL_TOKEN && acl->method.len > 0 && acl->expires_ns != 0) {
+        stripped.ttl_ns = acl->expires_ns - acl->created_ns; /* see acl_known_add() */
+    }
     buf_reset(&reading->scratch);
     reg_acl_encode(&reading->scratch, &stripped);
     reading->failed = reading->failed || !buf_ok(&reading->scratch);

@@ -289,15 +289,14 @@ static bool demand_begin(struct reg_reader *rd,
     struct demand *d = rd->reg->demand;
     struct reg_iter it;
     struct reg_service s;
-    bool exists = true;
     new->since_s = (uint32_t)r->now_s;
     if (r->service.len == 0) {
         new->service = demand_name_of(d, r->subject, r->service);
     } else {
         reg_read_begin(rd);
         reg_instances(rd, &it, r->service);
-        exists = reg_instances_next(&it, &s);
-        new->service = exists ? demand_name_of(d, r->subject, s.name) : 0;
+        const bool exists = reg_instances_next(&it, &s);
+        new->service = demand_name_of(d, r->subject, exists ? s.name : slice_of(NULL, 0));
         reg_iter_end(&it);
         reg_read_end(rd);
     }
@@ -306,7 +305,8 @@ static bool demand_begin(struct reg_reader *rd,
         new->name = demand_name_of(d, demand_subject(DEMAND_SERVICE, accessor), accessor);
         return new->service != 0;
     }
-    if (exists) {
+    /* A service without instances is counted only if it was looked up while it had some. */
+    if (new->service != 0 || (r->service.len == 0 && r->way != DEMAND_DNS)) {
         demand_christen(rd, new, r);
     }
     return new->name != 0;

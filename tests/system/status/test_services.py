@@ -90,6 +90,7 @@ def test_a_removed_service_is_listed_while_it_is_called(server, tmp_path):
     node.env = clocks.env
     node.start()
     add_instance(node, "web-1")
+    node.query("web.service.consul")
     remove(node, "web-1")
     assert not unavailable(node)
     clocks.set_wall(60)
