@@ -79,7 +79,7 @@ def test_pinned_routes_keep_the_series_of_a_service_without_instances(server):
     pin_route(node, "retired", Enabled=False)
     assert without_consul(scrape(node)) == service("web", routes=2, passing=1)
     node.put("/v1/agent/service/deregister/Web")
-    assert without_consul(scrape(node)) == service("web", routes=2)
+    assert without_consul(scrape(node)) == service("web", routes=2, unavailable=1)
 
 
 def test_unusual_names_and_owners_keep_the_scrape_valid(server):

@@ -12,6 +12,7 @@ from tests.support.mounts import enter_mount_namespace, tmpfs
 from tests.support.ports import free_ports
 from tests.support.probe_target import HANG, Target
 from tests.support.shims import compile_shim
+from tests.system.acl.jwt_login import bind_service, create_method, generate_key, public_key, sign
 from tests.system.client.conftest import program
 from tests.system.console.helpers import REGISTER, add_instance, create_policy
 from tests.system.routes.test_lost_permission import Watcher, wait_state
@@ -163,6 +164,25 @@ def test_only_a_stored_token_in_use_is_reported_before_its_expiry(timed_server):
     assert [each["Subject"] for each in problems(node)] == [token["AccessorID"]]
     node.delete(f"/v1/acl/token/{token['AccessorID']}")
     wait_resolved(node, "token_expiring")
+
+
+@pytest.mark.long
+def test_a_client_agent_reports_no_token_from_a_login(timed_server, client_agent, tmp_path):
+    node, key = timed_server, generate_key(tmp_path / "key")
+    config = {"acl": {"tokens": {"agent": node.token}}}
+    agent = client_agent(node, acl=True, config=config, start=False)
+    agent.env = node.env
+    agent.start()
+    create_method(node, "ci", {"JWTValidationPubKeys": [public_key(key)]}, "-max-token-ttl=4m")
+    bind_service(node, "ci", "web")
+    body = {"AuthMethod": "ci", "BearerToken": sign(key, {})}
+    login, token = node.call("POST", "/v1/acl/login", body, token=None), expiring_token(node, READ)
+    for each in (login, token):
+        agent.get("/v1/health/service/web", token=each["SecretID"])
+    node.clocks.set_wall(190)
+    wait_problem(node, "token_expiring", Node=agent.name)
+    expiring = [each for each in problems(node) if each["Condition"] == "token_expiring"]
+    assert {each["Subject"] for each in expiring} == {token["AccessorID"]}
 
 
 @pytest.mark.ci
