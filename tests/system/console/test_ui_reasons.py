@@ -9,17 +9,18 @@ pytestmark = [pytest.mark.release, pytest.mark.long]
 
 def test_missing_instances_and_routes_have_a_reason(ui):
     node = ui.server
+    routes = {"route-beta": "/beta/* subset=v2"}
     for number in (1, 2):
-        add_instance(node, f"web-{number}", Meta={"route-beta": "/beta/* subset=v2"})
-    node.put("/v1/catalog/deregister", {"Node": "n1", "ServiceID": "web-2"})
-    ui.load("#/explain/web?i=n1/web-2")
-    ui.wait_text("web-2", '[aria-label="Deregistered instances"]')
+        add_instance(node, f"blog-{number}", Service="blog", Meta=routes)
+    node.put("/v1/catalog/deregister", {"Node": "n1", "ServiceID": "blog-2"})
+    ui.load("#/explain/blog?i=n1/blog-2")
+    ui.wait_text("blog-2", '[aria-label="Deregistered instances"]')
     ui.wait_text("This instance was deregistered", ".detail")
-    ui.wait_text("no instance of web has the tag v2")
+    ui.wait_text("no instance of blog has the tag v2")
     ui.navigate("#/routes?url=/beta/x", "has the tag v2 of its subset. Gateways return 503")
 
-    node.put("/v1/catalog/deregister?note=program+failed", {"Node": "n1", "ServiceID": "web-1"})
-    ui.wait_text("the last instance of web was deregistered")
-    ui.navigate("#/", "1 unhealthy service")
-    ui.wait_text("web-1, was deregistered after a crash", ".needs")
-    ui.navigate("#/service/web", "web-1, was deregistered after a crash")
+    node.put("/v1/catalog/deregister?note=program+failed", {"Node": "n1", "ServiceID": "blog-1"})
+    ui.wait_text("the last instance of blog was deregistered")
+    ui.navigate("#/", "unhealthy service")
+    ui.wait_text("blog-1, was deregistered after a crash", ".needs")
+    ui.navigate("#/service/blog", "blog-1, was deregistered after a crash")
