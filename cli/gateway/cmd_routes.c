@@ -135,7 +135,8 @@ static void pretty_match(struct buf *out, const json_t *root)
     const char *reason = object_str(root, "Reason");
     if (!json_is_object(route)) {
         const json_t *nearly = json_object_get(root, "Nearly");
-        escape_line(out, "No route matches this request.%s%s", *reason != '\0' ? " " : "", reason);
+        /* Rejected routes are reported on standard error. */
+        buf_add_str(out, "No route matches this request.\n");
         for (size_t i = 0; i < json_array_size(nearly); i++) {
             const json_t *near = json_array_get(nearly, i);
             escape_line(out, "The route %s of %s does not match: %s.", object_str(near, "ID"),

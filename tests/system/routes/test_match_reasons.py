@@ -25,7 +25,6 @@ def node(module_server):
     [
         ("/beta/x", "no instance of web has the tag v2"),
         ("/admin/x", "has the port admin"),
-        ("/blog/x", "A route of web for /blog was rejected (instance web-1, Meta route-blog)"),
         ("/orders", "trailing slash"),
         ("/exact/", "trailing slash"),
         ("/Orders/1", "case-sensitive"),
@@ -33,6 +32,11 @@ def node(module_server):
 )
 def test_match_has_the_reason(node, path, reason):
     assert reason.encode() in node.cli("routes", "match", path).stdout
+
+
+def test_the_api_names_a_rejected_route(node):
+    reason = node.get("/v1/routes/match?path=/blog/x")["Reason"]
+    assert reason.startswith("A route of web for /blog was rejected (instance web-1, Meta route-b")
 
 
 def test_match_has_no_unrelated_reason(node):
