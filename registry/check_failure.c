@@ -39,6 +39,13 @@ enum check_failure check_failure_of_output(struct slice output)
     return FAILURE_OTHER;
 }
 
+/* Returns true for the check that replaces serfHealth until a returning agent has sent its results.
+ * It is critical from its creation, and continues the agent's silence. */
+static bool failure_is_agent_sync(const struct reg_check *check)
+{
+    return check->service_id.len == 0 && slice_is(check->check_id, "_agent_sync");
+}
+
 /* The output of a script or a heartbeat is the program's own report. A node's check applies to
  * several services, and says nothing about their programs. */
 static enum check_failure failure_of_check(const struct reg_check *check)
@@ -63,8 +70,14 @@ bool check_warns_of_refusal(const struct reg_check *check)
 enum check_failure check_failure_after(const struct reg_check *before,
                                        const struct reg_check *after)
 {
-    if (before == NULL || reg_status_of(after->status) != REG_CRITICAL ||
-        check_warns_of_refusal(before) || !slice_eq(before->probe.target, after->probe.target)) {
+    if (reg_status_of(after->status) != REG_CRITICAL) {
+        return FAILURE_UNMARKED;
+    }
+    if (failure_is_agent_sync(after)) {
+        return FAILURE_SILENCE;
+    }
+    if (before == NULL || check_warns_of_refusal(before) ||
+        !slice_eq(before->probe.target, after->probe.target)) {
         return FAILURE_UNMARKED;
     }
     enum check_failure worst = failure_of_check(after);

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "registry/query/members.h"
 #include "registry/selection/last_resort.h"
 #include "registry/selection/last_resort_expiry.h"
 #include "tests/support/store.h"
@@ -39,11 +40,11 @@ static int teardown(void **unused)
     return 0;
 }
 
-/* The check has the ID of its instance. Without an instance, it is the node's serfHealth. */
+/* The check has the ID of its instance. Without an instance, it is the node's check @type. */
 static void report(const char *instance, const char *type, const char *status, const char *output)
 {
     struct buf command = BUF_INIT;
-    const struct reg_check check = {.check_id = slice_str(*instance ? instance : "serfHealth"),
+    const struct reg_check check = {.check_id = slice_str(*instance ? instance : type),
                                     .name = SLICE_LIT("check"),
                                     .service_id = slice_str(instance),
                                     .type = slice_str(type),
@@ -178,13 +179,20 @@ static void silence_needs_two_instances_and_lasts_an_hour(void **unused)
 static void a_lost_node_is_silent_until_its_address_is_reused(void **unused)
 {
     (void)unused;
-    report("", "", "passing", "");
-    report("", "", "critical", "Agent not live or unreachable");
+    report("", REG_SERF_HEALTH, "passing", "");
+    report("", REG_SERF_HEALTH, "critical", REG_SERF_FAILED_OUTPUT);
     wait_ms(10 * MINUTE_MS);
     assert_int_equal(group_in_use(), HEALTH_SILENT);
     (void)test_node(&store, "newer", "10.0.0.1");
     wait_ms(1);
     assert_int_equal(group_in_use(), HEALTH_PASSING);
+}
+
+static void a_returning_agent_is_silent_until_it_has_sent_its_results(void **unused)
+{
+    (void)unused;
+    report("", REG_AGENT_SYNC, "critical", "");
+    assert_int_equal(group_in_use(), HEALTH_SILENT);
 }
 
 int main(void)
@@ -199,6 +207,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(a_lost_node_is_silent_until_its_address_is_reused, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(a_returning_agent_is_silent_until_it_has_sent_its_results,
+                                        setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
