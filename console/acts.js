@@ -73,7 +73,7 @@ function preview(dry, error, back) {
   if (back) return html`<div class="preview"><p>Healthy instances: <b>${dry.HealthyNow} → ${left}</b></p>${periods(dry, 'Continues')}</div>`;
   const healthy = dry.HealthyNow
     ? html`Healthy instances: <b>${dry.HealthyNow} → ${left}</b>`
-    : 'The service has no healthy instances, so query results do not change.';
+    : `The service has no healthy instances${dry.Risky ? '' : ', so query results do not change'}.`;
   const hurt = `${dry.Risky || !left ? 'Affected consumers' : 'Consumers that will use the remaining instances'}: ${names(readers.slice(0, 4), readers.length)}`;
   return html`<div class="preview ${dry.Risky ? 'risky' : ''}">
     <p>${healthy}</p>

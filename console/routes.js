@@ -55,9 +55,11 @@ function verdict(u, m, all) {
   if (r.Closed) {
     return html`<div class="verdict"><p>${sign('critical')} Gateways deny ${asks}. The route ${pattern(r)} of ${owner(r)} is closed, because its restriction cannot be applied.</p></div>`;
   }
-  const able = r.Healthy ?? m.Instances?.length;
+  const able = m.Reason ? m.Instances?.length : (r.Healthy ?? m.Instances?.length);
   const healthy = able
-    ? `${count(able, 'healthy instance receives', 'healthy instances receive')} requests.`
+    ? m.Reason
+      ? `${m.Reason} ${count(able, 'instance receives', 'instances receive')} requests.`
+      : `${count(able, 'healthy instance receives', 'healthy instances receive')} requests.`
     : html`<b class="bad">${m.Reason ? `${m.Reason} Gateways return 503.` : `The ${r.Subset ? `subset ${r.Subset}` : 'service'} has no healthy instances, so gateways return 503.`}</b>`;
   const split = !r.Subset && !m.Reason && splitOf(r.Service);
   const late = r.Gateways ? without(r, all) : [];
@@ -65,7 +67,7 @@ function verdict(u, m, all) {
   const has = late.length ? `Not applied on ${names(late.slice(0, 8), late.length)}.` : r.Gateways && all.length > 0 && 'Applied on all gateways.';
   const next = m.Next?.[0];
   return html`<div class="verdict">
-    <p>${sign(able ? 'passing' : 'critical')} ${asks} is sent to ${owner(r)} by the route ${pattern(r)}. ${split ? splitVerdict(split, able) : healthy}</p>
+    <p>${sign(!able ? 'critical' : m.Reason ? 'warning' : 'passing')} ${asks} is sent to ${owner(r)} by the route ${pattern(r)}. ${split ? splitVerdict(split, able) : healthy}</p>
     <p class="dim">${login}${has}${next && html` Next match: ${pattern(next)} of ${owner(next)}.`}</p>
   </div>`;
 }

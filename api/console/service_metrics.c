@@ -19,6 +19,7 @@ struct service_sample {
     uint32_t instances[REG_STATES];
     unsigned routes;
     bool is_unavailable;
+    bool uses_last_resort;
 };
 struct service_samples {
     VECTOR(struct service_sample) list;
@@ -51,7 +52,9 @@ static bool service_metrics_add_registered(struct api_req *r, struct service_sam
             struct service_sample sample = {.name = view.service->name,
                                             .owner = service_meta(r, &view, "owner"),
                                             .routes = service_routes(r, view.service->name)};
-            sample.is_unavailable = service_outage_of(r, &view).is_unavailable;
+            const struct service_outage outage = service_outage_of(r, &view);
+            sample.is_unavailable = outage.is_unavailable;
+            sample.uses_last_resort = outage.uses_last_resort;
             memcpy(sample.instances, view.count, sizeof sample.instances);
             ok = vector_push(&samples->list, &sample);
         }
@@ -188,6 +191,12 @@ static void service_metrics_put(struct api_req *r,
     for (size_t i = 0; i < count; i++) {
         service_metrics_begin_line(r, out, metric, &samples[i]);
         service_metrics_end_line(out, samples[i].is_unavailable);
+    }
+    metric = service_metrics_put_header(out, "rollcall_service_last_resort",
+                                        "1 if callers get instances that do not pass, or else 0.");
+    for (size_t i = 0; i < count; i++) {
+        service_metrics_begin_line(r, out, metric, &samples[i]);
+        service_metrics_end_line(out, samples[i].uses_last_resort);
     }
     metric = service_metrics_put_header(out, "rollcall_service_info",
                                         "Always 1. A label holds the owner of the service.");

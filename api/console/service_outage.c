@@ -4,6 +4,7 @@
 #include "api/console/health/health_request.h"
 #include "api/console/service_row.h"
 #include "api/gateways/split_state.h"
+#include "registry/selection/last_resort.h"
 
 enum {
     CALLER_IDLE_MS = 11 * 60 * 1000, /* longer than the longest blocking query */
@@ -35,9 +36,25 @@ static bool service_is_looked_up(struct api_req *r, const struct view *v, int64_
     return service_consumers(r, v).last_ms > MAX(after_ms, request_time_ms(r) - CALLER_IDLE_MS);
 }
 
+/* Returns true if the gateways of the service use the last resort, or without routes its lookups.
+ */
+static bool service_uses_last_resort(struct api_req *r, const struct view *v)
+{
+    struct last_resort found = {.group = HEALTH_PASSING};
+    if (v->count[REG_IS_PASSING] == v->total) {
+        return false;
+    }
+    if (service_routes(r, v->service->name) > 0) {
+        last_resort_for_gateways(r->reader, v->service->name, &found);
+    } else {
+        last_resort_for_lookups(r->reader, v->service->name, &found);
+    }
+    return found.group != HEALTH_PASSING;
+}
+
 struct service_outage service_outage_of(struct api_req *r, const struct view *v)
 {
-    struct service_outage outage = {.is_unavailable = false};
+    struct service_outage outage = {.uses_last_resort = service_uses_last_resort(r, v)};
     if (!service_has_usable_instance(r, v, &outage.reason)) {
         outage.is_unavailable = v->state != REG_IS_MAINTAINED || service_is_looked_up(r, v, 0) ||
                                 service_routes(r, v->service->name) > 0;

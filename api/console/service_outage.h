@@ -10,6 +10,7 @@
 
 struct service_outage {
     bool is_unavailable;
+    bool uses_last_resort;
     struct slice reason; /* empty unless it replaces view_reason(); it lives as long as @r */
 };
 

@@ -173,9 +173,13 @@ void service_put_members(struct api_req *r, struct json *j, const struct view *v
         state = REG_IS_WARNING;
         reason = slice_str(handler_printf(r, "flapping: %u status changes in 10 minutes", flaps));
     }
+    if (outage.uses_last_resort) {
+        reason = slice_str(handler_printf(r, "last resort in use: %.*s", SLICE_ARGS(reason)));
+    }
     json_emit(j, "Service:?,State:?,Healthy:?", J(v->service->name), J(reg_state_name(state)),
               J(v->healthy));
     json_put_optional_bool(j, "Unavailable", outage.is_unavailable);
+    json_put_optional_bool(j, "LastResort", outage.uses_last_resort);
     json_emit(j, "Total:?,Marks:?,Since:?", J(v->total),
               J(slice_of(text, view_marks(v, text, marks))), J_TIME_MS(service_since(r, v)));
     json_emit(j, "Why:?,Flaps:?", J(reason), J(flaps));

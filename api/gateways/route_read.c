@@ -408,19 +408,20 @@ void routes_match_render(struct api_req *r, struct buf *out)
     if (is_served) {
         put_splits(r, &j, t, rule->origin);
     }
+    json_emit(&j, "Instances:[");
+    const bool is_last_resort = is_served && !put_instances(r, &j, t, rule->origin, false) &&
+                                put_instances(r, &j, t, rule->origin, true);
+    json_arr_end(&j);
     struct buf *reason = api_buf(r);
     if (rule == NULL) {
         describe_rejected_route(r, q.path, reason);
+    } else if (is_last_resort) {
+        buf_add_str(reason, "No instance passes, so gateways use the last resort.");
     } else if (is_served && t->peers[rule->origin] == 0) {
         (void)route_describe_empty(r, &t->routes[rule->origin], reason); /* else it is omitted */
     }
     json_put_optional_str(&j, "Reason", buf_slice(reason));
-    json_emit(&j, "Instances:[");
-    if (is_served) {
-        (void)(put_instances(r, &j, t, rule->origin, false) ||
-               put_instances(r, &j, t, rule->origin, true));
-    }
-    json_emit(&j, "]}");
+    json_obj_end(&j);
     out->failed = out->failed || t == NULL || route_query_is_spent(&q);
 }
 

@@ -12,7 +12,7 @@ route:
 
 inhibit_rules:
   # The deregistration of failed instances continues an outage that was already reported.
-  - source_matchers: ['alertname =~ "RollcallServiceDown|RollcallRouteWithoutBackend"']
+  - source_matchers: ['alertname = "RollcallServiceDown"']
     target_matchers: ['alertname = "RollcallServiceGone"']
     equal: [job, namespace, service_name]
 

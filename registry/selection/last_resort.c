@@ -67,10 +67,3 @@ void last_resort_for_lookups(struct reg_reader *rd, struct slice service, struct
 {
     last_resort_find(rd, service, true, out);
 }
-
-const char *last_resort_describe(enum health_group group)
-{
-    return group == HEALTH_WARNING      ? "instances with a warning"
-           : group == HEALTH_RESPONDING ? "instances that fail their checks but still respond"
-                                        : "instances that have fallen silent together";
-}

@@ -18,7 +18,4 @@
 void last_resort_for_gateways(struct reg_reader *rd, struct slice service, struct last_resort *out);
 void last_resort_for_lookups(struct reg_reader *rd, struct slice service, struct last_resort *out);
 
-/* Returns the instances of @group in words, such as "instances with a warning". */
-const char *last_resort_describe(enum health_group group);
-
 #endif

@@ -286,10 +286,8 @@ groups:
             * (rollcall:service_instances:failing > bool 0) and rollcall:service_instances:all > 0
       - record: rollcall:service_degraded
         expr: 2 * rollcall:service_instances:failing >= bool (rollcall:service_instances:all > 0)
-      - record: rollcall:service_without_backend
-        expr: |
-          (sum without (state) (rollcall:service_instances{state="passing"}) == bool 0)
-            * (rollcall:service_routes > bool 0) and rollcall:service_instances:all > 0
+      - record: rollcall:service_last_resort
+        expr: max by (job, namespace, datacenter, service_name) (rollcall_service_last_resort) and rollcall:service_instances:all > 0
       # A service that was down only briefly, such as a job that starts as critical, is not expected to stay.
       - record: rollcall:service_expected
         expr: |
@@ -334,20 +332,20 @@ groups:
         annotations:
           summary: Service {{ $labels.service_name }} has no usable instance in {{ $labels.datacenter }}
           description: Lookups of healthy instances return nothing. Run "rollcall explain {{ $labels.service_name }}" for the cause.
-      - alert: RollcallRouteWithoutBackend
+      - alert: RollcallServiceLastResort
         expr: |
-          max by (job, namespace, datacenter, service_name, owner) (ALERTS{alertname="RollcallRouteWithoutBackend", alertstate="firing"})
-            and on (job, namespace, service_name) (rollcall:service_without_backend == 1 or rollcall:service_missing
-              or last_over_time(rollcall:service_without_backend[1h]) == 1 unless on (job, namespace) rollcall:service_scrape_stable)
-          or max by (job, namespace, datacenter, service_name, owner) (ALERTS{alertname="RollcallRouteWithoutBackend", alertstate="firing"})
+          max by (job, namespace, datacenter, service_name, owner) (ALERTS{alertname="RollcallServiceLastResort", alertstate="firing"})
+            and on (job, namespace, service_name) (rollcall:service_last_resort == 1
+              or last_over_time(rollcall:service_last_resort[1h]) == 1 unless on (job, namespace) rollcall:service_scrape_stable)
+          or max by (job, namespace, datacenter, service_name, owner) (ALERTS{alertname="RollcallServiceLastResort", alertstate="firing"})
             and on (job, namespace) rollcall:service_scrape_failing
           or on (job, namespace, service_name) rollcall:service_owner
-            and on (job, namespace, service_name) (rollcall:service_without_backend == 1 unless rollcall:service_down == 1)
+            and on (job, namespace, service_name) rollcall:service_last_resort == 1
         for: 1m
-        labels: {severity: critical}
+        labels: {severity: warning}
         annotations:
-          summary: The routes of service {{ $labels.service_name }} have no backend in {{ $labels.datacenter }}
-          description: Gateways use only passing instances, and omit those with a warning or in maintenance. Run "rollcall explain {{ $labels.service_name }}" for the cause.
+          summary: Service {{ $labels.service_name }} uses its last resort in {{ $labels.datacenter }}
+          description: No instance passes, so gateways send requests to instances that fail their checks. Run "rollcall explain {{ $labels.service_name }}" for the cause.
       - alert: RollcallServiceDegraded
         expr: |
           max by (job, namespace, datacenter, service_name, owner) (ALERTS{alertname="RollcallServiceDegraded", alertstate="firing"})
@@ -357,7 +355,7 @@ groups:
             and on (job, namespace) rollcall:service_scrape_failing
           or on (job, namespace, service_name) rollcall:service_owner
             and on (job, namespace, service_name) (rollcall:service_degraded == 1
-              unless rollcall:service_down == 1 unless rollcall:service_without_backend == 1)
+              unless rollcall:service_down == 1 unless rollcall:service_last_resort == 1)
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -20,7 +20,7 @@ STEP_S = 30
 JOB = "Our registry-services"
 STATES = ("passing", "warning", "critical", "maintenance", "away")
 DOWN, GONE, DEGRADED = "ServiceDown", "ServiceGone", "ServiceDegraded"
-NO_BACKEND, SCRAPE = "RouteWithoutBackend", "ServiceScrapeFails"
+LAST_RESORT, SCRAPE = "ServiceLastResort", "ServiceScrapeFails"
 FAILS, ABSENT = "the scrape fails", "the service has no series"
 
 
@@ -145,9 +145,16 @@ SCENARIOS = {
     ],
     "routes lead only to instances with a warning": [
         ROUTED,
-        Phase(1, web(1, warning=1, critical=1)),
-        Phase(6, web(1, warning=1, critical=1), [NO_BACKEND]),
-        Phase(2, FAILS, [NO_BACKEND]),
+        Phase(1, web(1, warning=1, critical=1, last_resort=1)),
+        Phase(6, web(1, warning=1, critical=1, last_resort=1), [LAST_RESORT]),
+        Phase(2, FAILS, [LAST_RESORT]),
+        ROUTED,
+    ],
+    "a shared database fails all checks": [
+        ROUTED,
+        Phase(1, web(1, critical=3, last_resort=1)),
+        Phase(6, web(1, critical=3, last_resort=1), [DOWN, LAST_RESORT]),
+        Phase(2, web(1, critical=3), [DOWN]),
         ROUTED,
     ],
     "a long failure of the scrapes keeps the alert": [
@@ -186,6 +193,7 @@ def server_samples(phase, number):
             samples[name] = exported.get(state, 0)
         samples[f"rollcall_service_routes{{{labels}}}"] = exported["routes"]
         samples[f"rollcall_service_unavailable{{{labels}}}"] = exported.get("unavailable", 0)
+        samples[f"rollcall_service_last_resort{{{labels}}}"] = exported.get("last_resort", 0)
         owner = f',owner="{exported["owner"]}"' if exported["owner"] else ""
         samples[f"rollcall_service_info{{{labels}{owner}}}"] = 1
     return samples

@@ -6,6 +6,7 @@ import pytest
 
 from tests.support.harness import until
 from tests.support.probe_target import HANG, Target
+from tests.system.console.test_service_metrics import scrape
 from tests.system.selection.callers import srv_weights
 
 pytestmark = pytest.mark.ci
@@ -71,8 +72,10 @@ def test_instances_that_respond_stay_until_they_refuse(
     assert passing(node) == set()
     assert not node.query("web.service.consul").answer
     assert len(node.get("/v1/routes/match?path=/")["Instances"]) == 2
-    explanation = node.cli("explain", "-as=gateway", "web").stdout
-    assert b"last resort" in explanation
+    for command in (["explain", "-as=gateway", "web"], ["status"], ["routes", "match", "/"]):
+        until(f"{command} to say so", lambda c=command: b"last resort" in node.cli(*c).stdout)
+    assert scrape(node)['rollcall_service_last_resort{datacenter="dc1",service_name="web"}'] == 1
+    assert node.put("/v1/x/impact", {"Service": "web"})["Services"][0]["Warning"]
 
     targets[0].close()  # like a program that has failed its check in order to stop
     until("the stopped instance to leave", lambda: at_gateway(node) == {targets[1].port})
