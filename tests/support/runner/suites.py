@@ -21,6 +21,7 @@ FIXED_SEED = "1"
 PARTS = {
     "chaos": "chaos-* soak-* sim-* health-host_timeout-* health-service_events",
     "lifecycle": "lifecycle-* callers-*",
+    "outages": "outages-*",
     "fuzz": "fuzz-*",
     "threads": "tsan-* threads-*",
     "analyzer": "analyzer",

@@ -3,7 +3,7 @@
 The same port serves gRPC. Every method responds with the address and port that the call reached.
 
 NAME starts with the service. While the file SERVICE-PORT.warn exists, health requests get 429.
-While SERVICE-PORT.crash exists, they end the process.
+While SERVICE-PORT.fail exists, they get 503. While SERVICE-PORT.crash exists, they end the process.
 """
 
 import http.server
@@ -68,6 +68,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 os._exit(1)
             if os.access(f"{marker}.warn", os.F_OK):
                 status = b"429 Too Many Requests"
+            if os.access(f"{marker}.fail", os.F_OK):
+                status = b"503 Service Unavailable"
         self.wfile.write(b"HTTP/1.1 %s\r\nContent-Length: %d\r\n\r\n%s" % (status, len(body), body))
 
 
