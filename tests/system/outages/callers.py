@@ -12,7 +12,7 @@ PAUSE_S = 0.05  # between two rounds of a caller; each round has one request for
 class Callers:
     """Counts the results by service. Each counter has one writing thread.
 
-    A request succeeds if a program of its service responds. A lookup succeeds if it has an instance.
+    A request must reach a program of its service, and a lookup must find an instance.
     """
 
     def __init__(self, site, routed, resolved):

@@ -40,11 +40,10 @@ def test_a_reused_address_gets_no_request_after_a_refused_probe(site):
         (site.directory / f"billing-{replaced.port}.fail").touch()
         site.start_program("billing", at=replaced)
 
-        def outputs():
-            checks = site.node.get("/v1/health/checks/web")
-            return [check["Output"] for check in checks if check["ServiceID"] == replaced.id]
+        def output():  # the catalog gets a new output only after a delay
+            return site.node.get("/v1/agent/checks")[f"service:{replaced.id}"]["Output"]
 
-        until("a probe of the new program", lambda: "billing" in outputs()[0])
+        until("a probe of the new program", lambda: "billing" in output())
         callers.wait_rounds()
 
 

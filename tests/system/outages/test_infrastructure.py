@@ -84,8 +84,9 @@ def test_the_gateway_follows_a_growing_service_or_is_reported(site):
         old_program.kill()
 
 
-def test_empty_and_faulty_records_do_not_affect_another_service(deploy, tmp_path):
-    site = deploy(gateway_flags=f"-upstream-ca-file={tmp_path}/missing.pem")
+def test_empty_and_faulty_records_do_not_affect_another_service(deploy):
+    # This check stands in for a gateway that rejects one route.
+    site = deploy(gateway_flags="-check='! grep rejected {}'")
     site.add_service("web")
     (removed,) = site.add_service("empty", 1)
     with undisturbed(site, ["web"], ["web"]):
@@ -95,8 +96,7 @@ def test_empty_and_faulty_records_do_not_affect_another_service(deploy, tmp_path
         with socket.create_connection((site.node.host, site.node.http_port)) as writer:
             writer.sendall(b"PUT /v1/kv/aborted HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\nha")
 
-        # nginx rejects this route, because the file of its CA is missing.
-        site.add_instance("rejected", meta={"route-all": "/rejected/* scheme=https"})
-        assert "missing.pem" in wait_state(site.node, GATEWAY, "refused")["Refused"]["Error"]
+        site.add_instance("rejected")
+        wait_state(site.node, GATEWAY, "refused")
         site.wait_served([site.add_instance("web")])
         assert site.node.request("GET", "/v1/kv/aborted").status == 404

@@ -14,9 +14,9 @@ from tests.support.availability import repeating, request_once
 from tests.support.harness import TIMEOUT_S, until
 from tests.system.outages.callers import undisturbed
 
-pytestmark = [pytest.mark.release, pytest.mark.long]
+pytestmark = [pytest.mark.release, pytest.mark.long, pytest.mark.exclusive]
 
-BULK_INSTANCES = 1000
+BULK_INSTANCES, TRANSACTION_INSTANCES = 1000, 40
 WRITERS, WATCHERS, WRITES = 32, 16, 2000
 SCANNERS, SCANS = 100, 500
 DNS_QUERIES, DNS_WINDOW = 20000, 25  # a window is sent without waiting for a response
@@ -31,11 +31,18 @@ def bulk_instance(number, version=0):
 
 
 def fill_catalog(site):
-    def register(number):
-        site.node.put("/v1/catalog/register", bulk_instance(number))
+    def operations(number):
+        instance = bulk_instance(number)
+        node = {"Node": instance["Node"]}
+        return [
+            {"Node": {"Verb": "set", "Node": node | {"Address": instance["Address"]}}},
+            {"Service": {"Verb": "set", "Service": instance["Service"], **node}},
+            {"Check": {"Verb": "set", "Check": instance["Check"] | node}},
+        ]
 
-    with ThreadPoolExecutor(16) as pool:
-        list(pool.map(register, range(BULK_INSTANCES)))
+    for first in range(0, BULK_INSTANCES, TRANSACTION_INSTANCES):
+        numbers = range(first, first + TRANSACTION_INSTANCES)
+        site.node.put("/v1/txn", [each for number in numbers for each in operations(number)])
 
 
 class Flood:

@@ -75,6 +75,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 class Server(http.server.ThreadingHTTPServer):
     allow_reuse_port = True  # an old and a new process can overlap
+    request_queue_size = 256  # one process can serve many instances, each with its probes
 
     def server_bind(self):
         """Skip the reverse lookup of HTTPServer, which waits for a name server."""

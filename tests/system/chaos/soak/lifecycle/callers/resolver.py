@@ -88,7 +88,8 @@ class Resolver:
 
     def _query(self, name, kind, timeout_s):
         query = dns.message.make_query(name, kind, use_edns=0, payload=4096)
-        return dns.query.udp(query, self.unbound.address, timeout_s, self.unbound.port)
+        address, port = self.unbound.address, self.unbound.port
+        return dns.query.udp_with_fallback(query, address, timeout_s, port)[0]
 
     def _resolve(self, name, kind, deadline):
         """Return the records of this type. NXDOMAIN has none."""
