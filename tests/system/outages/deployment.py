@@ -191,3 +191,8 @@ class Deployment:
         """Wait until the gateway's file has exactly these instances of the service."""
         expected = endpoints_of(programs)
         until(f"{expected} at the gateway", lambda: self.gateway.endpoints(service) == expected)
+
+    def wait_reloaded(self, service, programs):
+        """Wait until a series of requests reaches exactly these programs."""
+        names = {program.name for program in programs}
+        until("the reload", lambda: {self.gateway.responder(service) for _ in range(20)} == names)

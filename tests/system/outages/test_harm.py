@@ -24,7 +24,7 @@ def wait_responders(site, service, programs):
     """Wait until nginx has loaded a file with these programs. Further requests reach no other."""
     names = {program.name for program in programs}
     site.wait_gateway(service, programs)
-    until("the reload", lambda: {site.gateway.responder(service) for _ in range(20)} == names)
+    site.wait_reloaded(service, programs)
     assert responders(site, service) == names
 
 

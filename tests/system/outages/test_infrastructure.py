@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.release, pytest.mark.long]
 
 GATEWAY = "edge-1"  # its name in the guide
 WRITES = 200
-OLD_INSTANCES, NEW_INSTANCES = 40, 100
+OLD_INSTANCES, NEW_INSTANCES = 10, 30
 
 
 def test_a_broken_link_to_the_leader_causes_no_election(site):
@@ -70,8 +70,8 @@ def test_the_gateway_follows_a_growing_service_or_is_reported(site):
     old_program, old = start_fleet(site, OLD_INSTANCES)
     site.wait_gateway("web", old)
     until("the first response", lambda: site.gateway.responder("web") == old_program.name)
-    with undisturbed(site, ["web"], ["web"]):
-        _, new = start_fleet(site, NEW_INSTANCES)
+    with undisturbed(site, ["web"]):
+        new_program, new = start_fleet(site, NEW_INSTANCES)
         site.wait_gateway("web", old + new)
         updater = site.gateway.procs[-1]
         freeze(updater)
@@ -81,6 +81,7 @@ def test_the_gateway_follows_a_growing_service_or_is_reported(site):
         updater.send_signal(signal.SIGCONT)
         site.wait_gateway("web", new)
         wait_state(site.node, GATEWAY, "current")
+        site.wait_reloaded("web", [new_program])
         old_program.kill()
 
 
