@@ -51,7 +51,7 @@ bool impact_show(struct cli_request *q, bool warnings_only)
 {
     if (!impact_send(q)) {
         (void)cli_error("Warning: the effect on callers is unknown: %s", q->error.text);
-        return false;
+        return true;
     }
     const json_t *services = json_object_get(q->json, "Services");
     const json_t *backups = json_object_get(q->json, "Backups");

@@ -16,7 +16,7 @@ json_t *impact_locate(struct cli_call *call, const char *id);
 struct cli_request *impact_request(struct cli_call *call, json_t *selection);
 
 /* Sends @q, and prints the effect on standard error. With @warnings_only, it omits the services
- * that keep a usable instance. Returns true if some callers would lose their last one. */
+ * that keep a usable instance. Returns true if some callers may lose their last one. */
 bool impact_show(struct cli_request *q, bool warnings_only);
 /* Shows the effect of removing the server or agent with this name, address or ID. */
 void impact_show_removal(struct cli_call *call, const char *target);

@@ -1,4 +1,5 @@
 /* A terminal that does not know its size, such as a serial line, has the usual one. */
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -29,7 +30,9 @@ bool terminal_ask(const char *question)
 
 bool terminal_confirm(bool yes, const char *question)
 {
-    return yes || !terminal_is_interactive() || terminal_ask(question);
+    /* Consul's commands never ask, so a script for them cannot have -yes. */
+    return yes || !terminal_is_interactive() ||
+           strcmp(program_invocation_short_name, "consul") == 0 || terminal_ask(question);
 }
 
 unsigned terminal_width(void)

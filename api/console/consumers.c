@@ -114,7 +114,7 @@ unsigned consumers_of(struct api_req *r, struct slice service, const struct read
         reg_routes(r->reader, &it, service);
         bool routed = false;
         while (!routed && reg_routes_next(&it, &route)) {
-            routed = route_is_active(r, &route);
+            routed = route_is_active(r, &route) && !route.claim.is_retained;
         }
         if (routed) { /* a gateway reads the routes of all services */
             add_consumers(r, demand_subject(DEMAND_ROUTES, service), rows);

@@ -12,6 +12,7 @@
 #include "base/hash.h"
 #include "base/hash_map.h"
 #include "base/text/json_emit.h"
+#include "registry/query/visibility.h"
 
 #define COPY_ADVICE "Unless that is shared storage, copy them before you retire the host."
 
@@ -24,6 +25,7 @@ static bool removes_instance(struct api_req *r, const struct reg_service *instan
     const bool is_whole_node =
         bulk->in.service.len == 0 && bulk->in.host.len == 0 && bulk->n_ids == 0;
     return bulk_selects(bulk, instance) && instance->origin != REG_ORIGIN_SYSTEM &&
+           reg_instance_is_visible(r->acl, instance->name, instance->node) &&
            !(is_whole_node && instance->origin == REG_ORIGIN_CLUSTER);
 }
 

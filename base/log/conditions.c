@@ -159,6 +159,9 @@ const struct condition_row conditions[CONDITION_COUNT] = {
     ROW(TOKEN_REFUSED, "token_refused", WARNING, OPERATOR, ON_AGENTS, 0,
         "Give that client a valid token. Until then, a gateway or a library keeps its last "
         "instances."),
+    /* Anyone can send an invented token, so this must not raise an alert. */
+    ROW(TOKEN_UNKNOWN, "token_unknown", NOTICE, OPERATOR, ON_AGENTS, 0,
+        "If the client is yours, give it a valid token."),
     ROW(TOKEN_EXPIRING, "token_expiring", WARNING, OPERATOR, ON_AGENTS, 0,
         "Create a new token, and give it to the clients that use this one. `rollcall acl token "
         "read -accessor-id=ID` shows its permissions."),

@@ -101,7 +101,10 @@ static void status_add_services(struct buf *out, const json_t *root, bool unavai
     json_t *rows = json_array();
     for (size_t i = 0; i < json_array_size(services); i++) {
         json_t *service = json_array_get(services, i);
-        if (object_bool(service, "Unavailable") == unavailable) {
+        const bool has_none = object_bool(service, "Unavailable") ||
+                              (object_int(service, "Healthy") == 0 &&
+                               strcmp(object_str(service, "State"), "critical") == 0);
+        if (has_none == unavailable) {
             (void)json_array_append(rows, service); /* without memory, the table is shorter */
         }
     }
@@ -127,7 +130,8 @@ static void status_add_text(struct buf *out, const json_t *root, bool all)
         at = status_add_condition(out, root, at, all);
     }
     /* A scheduled job then prints nothing while the cluster is healthy. */
-    if (out->len == 0 && !object_bool(root, "FilteredByACLs") && terminal_width() > 0) {
+    if (out->len == 0 && !object_bool(root, "FilteredByACLs") &&
+        json_object_get(root, "Services") != NULL && terminal_width() > 0) {
         buf_add_str(out, "No problems.\n");
     }
 }

@@ -507,7 +507,12 @@ static bool restore_confirm(struct upload *u)
 {
     const struct restore_values *v = u->call->values;
     struct buf *text = cli_buf(u->call);
-    add_planned_changes(text, cli_json(restore_send(u, true)));
+    struct cli_request *dry_run = restore_send(u, true);
+    const json_t *report = cli_json(dry_run);
+    add_planned_changes(text, report);
+    if (report == NULL && terminal_is_interactive()) {
+        buf_add_str(text, "Warning: the effect is unknown, because the dry run has failed.\n");
+    }
     if (text->len > 0) {
         (void)cli_error("%.*s", (int)text->len - 1, cli_string(text));
     }

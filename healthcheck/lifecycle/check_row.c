@@ -156,7 +156,9 @@ bool check_row_event(const struct check_row *row,
         .basis = row_basis(&write->newest),
         .fate = row->fate,
         .saved_ttl_ns = row->saved_ttl_ns,
-        .inherits_countdown = row->records_registrations,
+        /* The store does not know when a failure with error responses became another one. */
+        .inherits_countdown =
+            row->records_registrations && write->newest.failure != FAILURE_RESPONSE,
         .failed_since_registration = row_failed_since_registration(row),
     };
     hc_threshold_init(&out->start.threshold, &row->stored->probe);

@@ -3,6 +3,7 @@
 #include "registry/selection/last_resort_expiry.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/hash.h"
 #include "base/hash_map.h"
@@ -10,6 +11,7 @@
 #include "registry/catalog/condition.h"
 #include "registry/catalog/failure_expiry.h"
 #include "registry/check_failure.h"
+#include "registry/core/history_read.h"
 #include "registry/selection/candidate.h"
 
 enum {
@@ -108,6 +110,15 @@ static bool expiry_node_is_over(struct expiry *x, struct slice node, bool is_old
     return is_needless || expiry_node_is_replaced(x, node);
 }
 
+/* The output of a silent check stays the same, so its last write is the start of the silence. That
+ * can be long after the status change, if the target has responded with errors until then. */
+static bool expiry_silence_is_over(const struct expiry *x, const struct reg_check *check)
+{
+    const int64_t written_ms = reg_time_of(x->rd, check->modify_index);
+    return check_failure_of_output(check->output) != FAILURE_RESPONSE &&
+           expiry_has_lasted(x, MAX(reg_since_of(check).ms, written_ms), SILENCE_MS);
+}
+
 static bool expiry_is_due(struct expiry *x, const struct reg_check *check)
 {
     const struct reg_since since = reg_since_of(check);
@@ -117,7 +128,7 @@ static bool expiry_is_due(struct expiry *x, const struct reg_check *check)
     if (since.failure == FAILURE_UNMARKED) {
         return false;
     }
-    if (is_silent && expiry_has_lasted(x, since.ms, SILENCE_MS)) {
+    if (is_silent && expiry_silence_is_over(x, check)) {
         return true;
     }
     if (check->service_id.len == 0) {

@@ -55,7 +55,7 @@ void token_refusal_report(struct request *r, struct slice denial)
     struct acl_known token;
     if (r->loop->book == NULL || !acl_book_hash(r->loop->book, pub->token, hash) ||
         !acl_known_find(pub->server->acl->used, hash, &token)) {
-        problem_report(FROM_EVENT, CONDITION_TOKEN_REFUSED, slice_str(client),
+        problem_report(FROM_EVENT, CONDITION_TOKEN_UNKNOWN, slice_str(client),
                        "The client at %s cannot read %s, because its token is unknown. It may have "
                        "expired or have been deleted",
                        client, pub->endpoint->pattern);

@@ -258,7 +258,7 @@ class Workload:
             "timeout": http_check(address),
             "ttl": {"TTL": "3s"},
         }[kind]
-        self.services.statuses[address] = None if kind == "timeout" else 503
+        self.services.statuses[address] = None if kind == "timeout" else 404
         for number in itertools.count():
             instance_id = f"control-{kind}-{number}"
             states = self.control_states[instance_id] = []

@@ -26,6 +26,7 @@ static int setup(void **unused)
 {
     (void)unused;
     now_ms = 1800000000000;
+    store = (struct test_store){.history_bytes = 1 << 24};
     test_store_open(&store);
     (void)test_node(&store, "n", "10.0.0.1");
     (void)test_service(&store, "n", "a", "web", "10.1.0.1", 80, NULL, NULL);
@@ -176,6 +177,18 @@ static void silence_needs_two_instances_and_lasts_an_hour(void **unused)
     assert_int_equal(group_in_use(), HEALTH_PASSING);
 }
 
+static void a_timeout_late_in_an_outage_starts_the_hour(void **unused)
+{
+    (void)unused;
+    fail_after_passing("a", ERROR);
+    wait_ms(120 * MINUTE_MS);
+    report("a", "http", "critical", TIMEOUT);
+    wait_ms(MINUTE_MS);
+    report("a", "http", "critical", ERROR);
+    wait_ms(120 * MINUTE_MS);
+    assert_int_equal(group_of("a"), HEALTH_SILENT);
+}
+
 static void a_lost_node_is_silent_until_its_address_is_reused(void **unused)
 {
     (void)unused;
@@ -209,6 +222,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(a_returning_agent_is_silent_until_it_has_sent_its_results,
                                         setup, teardown),
+        cmocka_unit_test_setup_teardown(a_timeout_late_in_an_outage_starts_the_hour, setup,
+                                        teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
