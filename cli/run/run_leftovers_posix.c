@@ -177,6 +177,10 @@ static void run_wait_for_servers(struct run_stop *s)
     while (run_stop_servers(&pass) && !run_stop_is_survived(s)) {
         pass.is_repeated = run_stop_wait_for_request(s, SERVER_TICK_MS);
     }
+    if (s->signalled_count == RUN_PROCESSES_MAX) {
+        run_log("rollcall run: waited for %d processes of the wrapper, which is the limit",
+                RUN_PROCESSES_MAX);
+    }
 }
 
 static void run_terminate_all(struct run_program *p)

@@ -7,7 +7,7 @@
 
 #include "cli/process_tree.h"
 
-enum { RUN_PROCESSES_MAX = 64 };
+enum { RUN_PROCESSES_MAX = 1024 }; /* their IDs fill one atomic write to a pipe */
 
 /* The masks are for run_signal_bit(). */
 struct run_process {

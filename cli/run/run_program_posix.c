@@ -58,7 +58,7 @@ static int run_start_guard(struct run_program *p, struct errmsg *e)
 static void run_inform_guard(const struct run_program *p, const pid_t pids[RUN_PROCESSES_MAX])
 {
     if (p->guard > 0) { /* if the guard was killed, the program runs without one */
-        (void)!write(p->guard_fd, pids, RUN_PROCESSES_MAX * sizeof *pids); /* below PIPE_BUF */
+        (void)!write(p->guard_fd, pids, RUN_PROCESSES_MAX * sizeof *pids); /* at most PIPE_BUF */
     }
 }
 

@@ -155,6 +155,19 @@ def test_interrupt_stops_the_server_behind_a_script(node, start, wrapper):
     assert run.signals() == ["SIGTERM"]
 
 
+@pytest.mark.ci
+def test_command_waits_for_a_hundred_processes_of_a_script(node, start):
+    worker = """perl -e '$SIG{TERM} = sub { exit }; print STDERR "ready\\n"; sleep 600'"""
+    script = f'for i in $(seq 100); do {worker} & done; "$@"; true'
+    run = start(node, "-drain=0s", wrapper=["sh", "-c", script, "sh"])
+    wait_listed(node)
+    until("the workers", lambda: run.log().count("ready\n") >= 100)
+    run.signal()
+    run.wait()
+    assert run.log().count("(perl); sending SIGTERM and waiting") == 100
+    assert "SIGKILL" not in run.log()
+
+
 def test_interrupt_runs_its_own_trap(node, start):
     script = """trap 'kill $!; wait; exit 7' INT; trap 'exit 8' TERM; "$@" & wait"""
     run = start(node, "-drain=0s", wrapper=["bash", "-c", script, "bash"])
