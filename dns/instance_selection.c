@@ -81,12 +81,5 @@ void instances_select(struct instances *is, struct slice zone)
     }
     selector_finish(&selector, &is->selection);
     is->has_share = is->selection.has_share;
-
-    for (size_t i = 0; i < count; i++) {
-        const struct selection_place place = selection_place(&is->selection, &list[i].member);
-        if (place.role == SELECTION_SERVING && list[i].kind != ANSWERS_NOT) {
-            is->portion_max = MAX(is->portion_max, place.portion);
-        }
-    }
     vector_fini(&candidates.list);
 }

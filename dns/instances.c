@@ -5,6 +5,7 @@
  * most CHASED_MAX records in a plan, so that a web of aliases cannot blow an answer up. */
 #include "dns/instances.h"
 
+#include "base/hash.h"
 #include "registry/catalog/warmup.h"
 #include "registry/ports.h"
 #include "registry/prepared/prepared_failover.h"
@@ -228,6 +229,26 @@ static enum zone_setting instances_zone_setting(const struct instances *is)
     return setting;
 }
 
+static uint64_t instances_split_hash(const struct route_split *split)
+{
+    uint64_t hash = 0;
+    for (unsigned i = 0; i < split->n_groups; i++) {
+        hash = hash64(hash64_mix(hash + split->groups[i].percent), slice_str(split->groups[i].tag));
+    }
+    return split->n_groups > 0 ? hash | 1 : 0;
+}
+
+/* Restores the shares of the basis. Returns false if the zone rule applies, because the basis has
+ * only one result of that rule, and each group needs its own. */
+static bool instances_resume_split(struct instances *is)
+{
+    is->selection = (struct selection){.split = &is->split, .has_share = true};
+    for (unsigned i = 0; i < SELECTION_GROUPS; i++) {
+        is->selection.groups[i].share = is->basis.shares[i];
+    }
+    return !is->basis.zone.is_aware || is->lookup->ask->caller_zone.len == 0;
+}
+
 bool instances_limit_to(struct instances *is, struct slice keys, const struct dns_basis *basis)
 {
     struct lookup *lookup = is->lookup;
@@ -239,7 +260,9 @@ bool instances_limit_to(struct instances *is, struct slice keys, const struct dn
     is->only_keys = true;
     is->keys = rd_of(keys);
     is->selection = selection_without_split(lookup->ask->caller_zone, basis->zone.share);
-    if (is->split.n_groups > 0 || !instances_keep_warm_factor(is, keys)) {
+    if (basis->split_hash != instances_split_hash(&is->split) ||
+        !(is->split.n_groups > 0 ? instances_resume_split(is)
+                                 : instances_keep_warm_factor(is, keys))) {
         return false;
     }
     if (!basis->zone.is_aware) {
@@ -274,17 +297,16 @@ static void instances_decide(struct instances *is)
     if (is->basis.zone.is_aware) {
         is->basis.zone = zone_decide(share, zone);
     }
+    is->basis.split_hash = instances_split_hash(&is->split);
+    for (unsigned i = 0; i < SELECTION_GROUPS; i++) {
+        is->basis.shares[i] = is->selection.groups[i].share;
+    }
 }
 
-/* With a split, the largest portion gets the largest weight, because HAProxy uses only the upper
- * byte of a weight. */
-static int instances_srv_weight(const struct instances *is,
-                                const struct selection_member *member,
-                                double portion)
+static int instances_srv_weight(const struct instances *is, const struct selection_member *member)
 {
     if (is->split.n_groups > 0) {
-        const double exact = portion > 0 ? portion / is->portion_max * UINT16_MAX : 0;
-        return exact > 0 ? (int)MIN(MAX(exact + 0.5, 1), UINT16_MAX) : 0;
+        return member->weight * (int)member->warmup_step;
     }
     if (member->weight == 0 || is->basis.warm_factor == 0) {
         return member->weight;
@@ -312,11 +334,15 @@ bool instances_next(struct instances *is, struct instance *out)
         const struct selection_place place = selection_place(&is->selection, &out->member);
         if (place.role == SELECTION_SERVING) {
             out->group = place.group;
-            out->weight = instances_srv_weight(is, &out->member, place.portion);
+            out->weight = instances_srv_weight(is, &out->member);
             is->lookup->rank = is->split.n_groups > 0 ? (uint16_t)place.group
                                                       : instances_node_rank(is, out->service.node);
             lookup_translate(is->lookup, &out->node, &out->service);
             return true;
+        }
+        if (is->only_keys && place.group < is->split.n_groups &&
+            is->split.groups[place.group].percent > 0) {
+            is->lookup->builder->inexact = true; /* its group may regain a share */
         }
     }
     return false;

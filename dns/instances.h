@@ -11,7 +11,7 @@ struct instance {
     struct reg_node node;
     struct selection_member member;
     unsigned group; /* of the split; 0 without one */
-    int weight;     /* of its SRV record */
+    int weight;     /* of its SRV record; with a split, relative to its group */
 };
 
 /* Iterates over the healthy instances of a service that have a tag, if one is given. Close with
@@ -33,8 +33,7 @@ struct instances {
     struct route_split split; /* without groups unless the caller sets one */
     /* These are set by the first call of instances_next(). */
     struct selection selection;
-    bool has_share;     /* an instance would serve a question for another address family */
-    double portion_max; /* of the serving instances */
+    bool has_share; /* an instance would serve a question for another address family */
     /* Private. */
     struct candidate_reader candidates;
     struct restriction_memo restrictions;

@@ -17,9 +17,9 @@
 #include "registry/query/visibility.h"
 
 enum {
-    ALIASES_MAX = 16,   /* instances with a host name: the answer has one of so many, at random */
-    SERVERS_MAX = 3,    /* name servers in one answer, as in Consul */
-    EDITABLE_MIN = 32   /* instances read; a smaller plan is rebuilt after a change */
+    ALIASES_MAX = 16, /* instances with a host name: the answer has one of so many, at random */
+    SERVERS_MAX = 3,  /* name servers in one answer, as in Consul */
+    EDITABLE_MIN = 32 /* instances read; a smaller plan is rebuilt after a change */
 };
 
 static void text_to_unit(struct dns_plan_builder *builder, const struct dns_rr *rr)
@@ -54,7 +54,9 @@ static void plan_missing(struct lookup *lookup, bool of_service, bool below)
 
 /* ---- services ---- */
 
-static uint64_t place_hash(const struct lookup *lookup, uint64_t hash, const struct dns_place *place)
+static uint64_t place_hash(const struct lookup *lookup,
+                           uint64_t hash,
+                           const struct dns_place *place)
 {
     const size_t len = place->kind == DNS_PLACE_V4 ? 4 : 16;
     return dns_plan_hash(
@@ -77,12 +79,13 @@ static struct dns_member srv_member(const struct lookup *lookup,
                                     : slice_of(NULL, 0);
     const uint64_t numbers = (uint64_t)in->group << 24 | (uint64_t)srv->u.srv.port << 8;
     const uint64_t node = dns_plan_hash(builder, numbers | target->suffix, in->node.name);
-    uint64_t details = srv->u.srv.weight;
+    uint64_t details = (uint64_t)in->weight;
     for (unsigned i = 0; i < n_places; i++) {
         details = place_hash(lookup, details << 2, &places[i]);
     }
     return (struct dns_member){instances_hash(lookup, &in->service),
-                               dns_plan_hash(builder, node, labels), (uint32_t)details};
+                               dns_plan_hash(builder, node, labels), (uint32_t)details,
+                               (uint32_t)in->weight};
 }
 
 /* Add a unit for the instance: its SRV record, the addresses of its target, and its node's meta.
@@ -199,8 +202,8 @@ static bool address_units(struct lookup *lookup, const struct instance *in, unsi
     return room;
 }
 
-/* Who asks for a service is counted (registry/lookups/demand.h), also while none of its instances is well.
- * Returns false if the service has no instance. */
+/* Who asks for a service is counted (registry/lookups/demand.h), also while none of its instances
+ * is well. Returns false if the service has no instance. */
 static bool lookup_note_demand(struct lookup *lookup, struct slice name)
 {
     struct reg_iter it;
@@ -330,7 +333,7 @@ static void plan_service(struct lookup *lookup)
         return;
     }
     if (is.split.n_groups > 0) {
-        dns_plan_set_groups(lookup->builder, &is.selection, ask->type == DNS_TYPE_SRV);
+        dns_plan_set_groups(lookup->builder, ask->type == DNS_TYPE_SRV);
     }
     if ((with_aliases & ~with_units) != 0) {
         plan_aliases(lookup, with_aliases & ~with_units);

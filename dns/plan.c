@@ -9,6 +9,7 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/hash.h"
 #include "base/list.h"
@@ -56,6 +57,7 @@ void dns_plan_begin(struct dns_plan_builder *builder, enum dns_rcode rcode)
         hash_map_clear(&builder->by_identity);
         hash_map_clear(&builder->by_member);
     }
+    memset(builder->totals, 0, sizeof builder->totals);
     builder->edits_left = 0;
     builder->inexact = false;
     builder->in_unit = false;
@@ -149,17 +151,9 @@ void dns_plan_unit_undo(struct dns_plan_builder *builder)
     builder->order.len -= sizeof(uint16_t);
 }
 
-void dns_plan_set_groups(struct dns_plan_builder *builder,
-                         const struct selection *selection,
-                         bool offers_all)
+void dns_plan_set_groups(struct dns_plan_builder *builder, bool offers_all)
 {
-    struct dns_groups *groups = &builder->head.groups;
-    *groups = (struct dns_groups){.is_split = true, .offers_all = offers_all};
-    for (unsigned i = 0; i <= selection->split->n_groups; i++) {
-        groups->share[i] = (uint16_t)(selection->groups[i].share * UINT16_MAX);
-    }
-    builder->head.ranked = true;
-    builder->inexact = true;
+    builder->head.groups = (struct dns_groups){.is_split = true, .offers_all = offers_all};
 }
 
 uint32_t dns_plan_units(const struct dns_plan_builder *builder)
@@ -197,6 +191,17 @@ static struct dns_unit *plan_unit_at(const struct dns_plan_builder *builder, uin
     return (struct dns_unit *)(void *)builder->units.p + number;
 }
 
+static struct dns_rr *plan_unit_answer(const struct dns_plan_builder *builder, uint16_t number)
+{
+    return (struct dns_rr *)(void *)builder->rrs.p + plan_unit_at(builder, number)->first;
+}
+
+/* The rank is a group only in a plan with a split, and other plans do not use the totals. */
+static struct selection_tier *plan_total_of(struct dns_plan_builder *builder, uint16_t number)
+{
+    return &builder->totals[plan_unit_answer(builder, number)->rank % SELECTION_GROUPS];
+}
+
 uint64_t dns_plan_hash(const struct dns_plan_builder *builder, uint64_t hash, struct slice bytes)
 {
     return hash64(hash64_mix(hash ^ builder->seed), bytes);
@@ -217,12 +222,12 @@ enum dns_member_result dns_plan_member_add(struct dns_plan_builder *builder,
     const bool shares = known != NULL && plan_unit_at(builder, (uint16_t)*known)->members > 0;
     const uint16_t number = (uint16_t)(shares ? *known : dns_plan_units(builder));
     if (shares) {
-        struct dns_rr *first = (struct dns_rr *)(void *)builder->rrs.p;
-        first += plan_unit_at(builder, number)->first;
+        struct dns_rr *first = plan_unit_answer(builder, number);
         first->rank = answer->rank < first->rank ? answer->rank : first->rank;
         builder->inexact = builder->inexact || *known >> 32 != member->details;
     } else if (dns_plan_unit_add(builder, answer) && plan_builder_ok(builder)) {
         const uint64_t value = (uint64_t)member->details << 32 | number;
+        plan_unit_at(builder, number)->weight = member->weight;
         (void)hash_map_put(&builder->by_identity, member->identity, value); /* `failed` reports */
     } else {
         builder->inexact = true;
@@ -233,6 +238,8 @@ enum dns_member_result dns_plan_member_add(struct dns_plan_builder *builder,
         builder->inexact = true; /* such as an instance with an address of each family */
     }
     unit->members = (uint16_t)(unit->members + (unit->members < UINT16_MAX));
+    plan_total_of(builder, number)->count++;
+    plan_total_of(builder, number)->weight += member->weight;
     (void)hash_map_put(&builder->by_member, member->instance, number); /* `failed` reports */
     return shares ? DNS_MEMBER_SHARED : DNS_MEMBER_NEW_UNIT;
 }
@@ -250,6 +257,8 @@ void dns_plan_member_remove(struct dns_plan_builder *builder, uint64_t instance)
     }
     const uint16_t number = (uint16_t)*hash_map_find(&builder->by_member, instance);
     (void)hash_map_put(&builder->by_member, instance, NO_UNIT); /* `failed` reports */
+    plan_total_of(builder, number)->count--;
+    plan_total_of(builder, number)->weight -= plan_unit_at(builder, number)->weight;
     if (--plan_unit_at(builder, number)->members > 0) {
         return;
     }
@@ -272,17 +281,56 @@ static int plan_unit_cmp(const void *a, const void *b, void *arg)
     return dns_plan_rank(plan, *(const uint16_t *)a) - dns_plan_rank(plan, *(const uint16_t *)b);
 }
 
-/* Finds the groups in the sorted `order`. */
-static void plan_find_group_ends(struct dns_plan *plan)
+/* Returns the fraction of all requests that a member of the unit @number receives. */
+static double plan_unit_portion(struct dns_plan_builder *builder, uint16_t number)
 {
-    uint32_t end = 0;
+    return builder->basis.shares[plan_unit_answer(builder, number)->rank] *
+           selection_tier_fraction(plan_total_of(builder, number),
+                                   plan_unit_at(builder, number)->weight);
+}
+
+/* The largest portion gets the largest weight, because HAProxy uses only the upper byte. */
+static void plan_weigh_units(struct dns_plan_builder *builder, const uint16_t *order, size_t count)
+{
+    double portion_max = 0;
+    for (size_t i = 0; i < count; i++) {
+        const double portion = plan_unit_portion(builder, order[i]);
+        portion_max = MAX(portion_max, portion);
+    }
+    for (size_t i = 0; i < count; i++) {
+        const double portion = plan_unit_portion(builder, order[i]);
+        const double exact = portion > 0 ? portion / portion_max * UINT16_MAX : 0;
+        plan_unit_answer(builder, order[i])->u.srv.weight =
+            exact > 0 ? (uint16_t)MIN(MAX(exact + 0.5, 1), UINT16_MAX) : 0;
+    }
+}
+
+/* Sorts `order` by group, and sets the shares and the weights of a plan with a split. */
+static void plan_arrange_groups(struct dns_plan_builder *builder)
+{
+    struct dns_groups *groups = &builder->head.groups;
+    if (!groups->is_split || !plan_builder_ok(builder)) {
+        return;
+    }
+    uint16_t *order = (uint16_t *)(void *)builder->order.p;
+    const size_t count = builder->order.len / sizeof *order;
+    size_t end = 0;
     for (unsigned group = 0; group < SELECTION_GROUPS; group++) {
-        const uint32_t start = end;
-        while (end < plan->n_units && dns_plan_rank(plan, plan->order[end]) == group) {
-            end++;
+        const double share = builder->basis.shares[group];
+        const size_t start = end;
+        for (size_t i = start; share > 0 && i < count; i++) {
+            const uint16_t number = order[i];
+            if (plan_unit_answer(builder, number)->rank == group) {
+                order[i] = order[end];
+                order[end++] = number;
+            }
         }
-        plan->groups.end[group] = (uint16_t)end;
-        plan->groups.share[group] = end > start ? plan->groups.share[group] : 0;
+        groups->end[group] = (uint16_t)end;
+        groups->share[group] = end > start ? (uint16_t)(share * UINT16_MAX) : 0;
+        builder->inexact |= share > 0 && end == start; /* the other groups inherit its share */
+    }
+    if (groups->offers_all) {
+        plan_weigh_units(builder, order, count);
     }
 }
 
@@ -291,6 +339,7 @@ struct dns_plan *dns_plan_end(struct dns_plan_builder *builder)
     if (!plan_builder_ok(builder)) {
         return NULL;
     }
+    plan_arrange_groups(builder);
     uint32_t n_units = dns_plan_units(builder);
     size_t order_size = n_units * sizeof(uint16_t);
     size_t size = sizeof(struct dns_plan) + builder->rrs.len + builder->units.len + order_size +
@@ -311,15 +360,10 @@ struct dns_plan *dns_plan_end(struct dns_plan_builder *builder)
     memcpy(p, builder->units.p == NULL ? "" : builder->units.p, builder->units.len);
     p += builder->units.len;
     plan->order = (uint16_t *)(void *)p;
-    for (uint32_t i = 0; i < n_units; i++) {
-        plan->order[i] = (uint16_t)i;
-    }
+    memcpy(p, builder->order.p == NULL ? "" : builder->order.p, order_size);
     p += order_size;
     if (plan->ranked) {
         qsort_r(plan->order, n_units, sizeof(uint16_t), plan_unit_cmp, plan);
-    }
-    if (plan->groups.is_split) {
-        plan_find_group_ends(plan);
     }
     plan->text = (const uint8_t *)p;
     plan->text_len = builder->text.len;
@@ -346,7 +390,7 @@ struct dns_plan *dns_plan_end_editable(struct dns_plan_builder *builder, size_t 
     *editor = *builder;
     dns_plan_builder_init(builder);
     editor->head.editable = true;
-    (void)dns_plan_edited(editor); /* its conditions were tested above */
+    (void)dns_plan_edited(editor); /* it can be rendered in either case */
     return &editor->head;
 }
 
@@ -362,6 +406,7 @@ struct dns_plan_builder *dns_plan_editor(struct dns_plan *plan)
 bool dns_plan_edited(struct dns_plan_builder *editor)
 {
     struct dns_plan *plan = &editor->head;
+    plan_arrange_groups(editor);
     plan->rrs = (const struct dns_rr *)(const void *)editor->rrs.p;
     plan->units = (const struct dns_unit *)(const void *)editor->units.p;
     plan->order = (uint16_t *)(void *)editor->order.p;

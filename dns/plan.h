@@ -65,6 +65,7 @@ struct dns_unit {
     uint32_t first;
     uint16_t n[DNS_PART_COUNT];
     uint16_t members; /* instances that share it: dns_plan_member_add() */
+    uint32_t weight;  /* of its first member */
 };
 
 /* Records outside of the units. */
@@ -82,24 +83,25 @@ struct dns_run {
 /* The groups of a traffic split. The rank of a unit is its group. */
 struct dns_groups {
     bool is_split;
-    bool offers_all; /* a response has all groups if they fit, because its weights divide requests */
+    bool
+        offers_all; /* a response has all groups if they fit, because its weights divide requests */
     uint16_t share[SELECTION_GROUPS]; /* relative to the others; 0 for a group without units */
     uint16_t end[SELECTION_GROUPS];   /* the place in `order` after its last unit */
 };
 
 struct dns_plan {
     uint8_t rcode;
-    bool denied;             /* the token for DNS may see nothing of the kind: REFUSED */
-    struct dns_ref denial;   /* if not empty, a query's token is denied instead, as this text says */
-    bool shuffle;            /* the units may come in any order */
-    bool ranked;             /* but those of a lower rank come first */
-    bool fails_over;         /* a prepared query without instances, which has other datacenters */
-    bool for_subnet;         /* the answer is for the client's subnet only (ECS scope) */
+    bool denied;           /* the token for DNS may see nothing of the kind: REFUSED */
+    struct dns_ref denial; /* if not empty, a query's token is denied instead, as this text says */
+    bool shuffle;          /* the units may come in any order */
+    bool ranked;           /* but those of a lower rank come first */
+    bool fails_over;       /* a prepared query without instances, which has other datacenters */
+    bool for_subnet;       /* the answer is for the client's subnet only (ECS scope) */
     bool units_in_authority; /* the units' answers belong there (name servers of a SOA) */
     bool alias_ttl;          /* what the alias leads to lives no longer than the alias */
     bool stops_minimization; /* Unbound's minimized query is refused: dns_answer_render() */
     bool editable;           /* it is the head of its own builder: dns_plan_editor() */
-    uint64_t subject;        /* the service that was asked for (registry/lookups/demand.h); 0: none */
+    uint64_t subject; /* the service that was asked for (registry/lookups/demand.h); 0: none */
     uint64_t cached_service; /* on a client agent, the key for reg_cache_port.used(); 0: none */
     uint32_t units_limit;    /* at most so many units in one answer; 0 = no limit */
     uint32_t n_units;
@@ -129,6 +131,8 @@ struct dns_basis {
     int weight_max;
     uint64_t warming, heaviest; /* the hashes of two instances that cause this factor */
     bool has_last_resort;
+    uint64_t split_hash;             /* 0: no split applies */
+    double shares[SELECTION_GROUPS]; /* of the split's groups */
 };
 
 struct dns_plan_builder {
@@ -142,6 +146,7 @@ struct dns_plan_builder {
     /* Private. */
     uint64_t seed;
     struct hash_map by_identity, by_member;
+    struct selection_tier totals[SELECTION_GROUPS]; /* of the members, by their rank */
     struct buf rrs;
     struct buf units;
     struct buf order;
@@ -179,10 +184,9 @@ void dns_plan_unit_more(struct dns_plan_builder *builder,
 /* Removes the unit that dns_plan_unit_add() has just added, with its further records. */
 void dns_plan_unit_undo(struct dns_plan_builder *builder);
 
-/* Gives each response the units of one group, which is drawn by the shares of @selection. */
-void dns_plan_set_groups(struct dns_plan_builder *builder,
-                         const struct selection *selection,
-                         bool offers_all);
+/* Gives each response the units of one group, which is drawn by the shares of the builder's basis.
+ * With @offers_all, the units are SRV records, whose weights the plan derives from the members. */
+void dns_plan_set_groups(struct dns_plan_builder *builder, bool offers_all);
 
 uint32_t dns_plan_units(const struct dns_plan_builder *builder);
 size_t dns_plan_text_len(const struct dns_plan_builder *builder);
@@ -195,6 +199,7 @@ struct dns_member {
     uint64_t instance;
     uint64_t identity; /* members with equal identities share a unit, with their lowest rank */
     uint32_t details;  /* of the other data in the unit; the first member's data is used */
+    uint32_t weight;   /* relative to the other members of its group; not a hash */
 };
 enum dns_member_result { DNS_MEMBER_NEW_UNIT, DNS_MEMBER_SHARED, DNS_MEMBER_NO_ROOM };
 

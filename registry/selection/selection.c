@@ -71,6 +71,11 @@ struct selection selection_without_split(struct slice zone, struct zone_share sh
                               .groups[0] = {.share = 1, .zone = share}};
 }
 
+double selection_tier_fraction(const struct selection_tier *tier, uint64_t weight)
+{
+    return tier->weight > 0 ? (double)weight / (double)tier->weight : 1.0 / MAX(tier->count, 1U);
+}
+
 struct selection_place selection_place(const struct selection *selection,
                                        const struct selection_member *member)
 {
@@ -81,9 +86,7 @@ struct selection_place selection_place(const struct selection *selection,
     }
     const bool is_backup = group->zone.preferred && !slice_eq(member->zone, selection->zone);
     const struct selection_tier *tier = is_backup ? &group->backup : &group->serving;
-    const double fraction = tier->weight > 0
-                                ? (double)selection_member_weight(member) / (double)tier->weight
-                                : 1.0 / MAX(tier->count, 1U);
+    const double fraction = selection_tier_fraction(tier, selection_member_weight(member));
     return (struct selection_place){is_backup ? SELECTION_BACKUP : SELECTION_SERVING, position,
                                     group->share * fraction};
 }

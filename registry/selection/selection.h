@@ -83,6 +83,8 @@ struct selection_place {
  * weight of 0 has no portion, unless all weights in the tier are 0. */
 struct selection_place selection_place(const struct selection *selection,
                                        const struct selection_member *member);
+/* Returns the part of @tier's requests for a member whose weight times warm-up step is @weight. */
+double selection_tier_fraction(const struct selection_tier *tier, uint64_t weight);
 /* Returns true if no member receives requests. */
 bool selection_is_empty(const struct selection *selection);
 

@@ -187,6 +187,41 @@ static void an_update_reads_only_the_changed_instances(void **state)
     assert_same_response(w, &query, true);
 }
 
+static void register_tagged(struct world *w, unsigned number, const char *tag, const char *status)
+{
+    char id[16];
+    (void)snprintf(id, sizeof id, "t%u", number);
+    assert_int_equal(
+        test_service(&w->churn.store, "n1", id, "plain", "", 1000 + (int)number, tag, status).status, 0);
+}
+
+/* Each change alters the SRV weights of its whole group. */
+static void an_update_with_a_split_reads_only_the_changed_instances(void **state)
+{
+    static const struct {
+        unsigned number;
+        const char *tag, *status;
+        bool is_update;
+    } steps[] = {{1, "v2", "passing", false}, {2, "v2", "passing", true},
+                 {3, "v1", "critical", true}, {4, "old", "passing", true},
+                 {5, "", "passing", true},    {1, "v2", "critical", true},
+                 {2, "v1", "passing", false}, {1, "v2", "passing", false},
+                 {3, "v2", "passing", true}};
+    struct world *w = *state;
+    const struct dnsmsg_query query = {.name = "plain.service.consul", .type = SRV};
+    for (unsigned i = 0; i < 4 * DNS_PLAN_FREE_INSTANCES; i++) {
+        register_tagged(w, i, "v1", "passing");
+    }
+    const char *split =
+        "{\"Splits\":[{\"Tag\":\"v2\",\"Weight\":5},{\"Tag\":\"v1\",\"Weight\":95},"
+        "{\"Tag\":\"old\",\"Weight\":0}],\"Lookups\":true}";
+    assert_int_equal(test_put(&w->churn.store, "routes/plain/_split", split).status, 0);
+    for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+        register_tagged(w, steps[i].number, steps[i].tag, steps[i].status);
+        assert_same_response(w, &query, steps[i].is_update);
+    }
+}
+
 struct zoned {
     unsigned number, zone;
     int weight;
@@ -294,6 +329,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(cached_plans_follow_splits, setup, teardown),
         cmocka_unit_test_setup_teardown(an_update_reads_only_the_changed_instances, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(an_update_with_a_split_reads_only_the_changed_instances, setup, teardown),
         cmocka_unit_test_setup_teardown(updated_plans_follow_zones_and_warm_up, setup, teardown),
         cmocka_unit_test_setup_teardown(an_update_rescales_the_weights_when_their_cause_changes,
                                         setup, teardown),
