@@ -42,7 +42,8 @@ enum agent_frame {
     AGENT_RESPONSE,
     AGENT_FORGET, /* only between servers (federation/wan_protocol.h) */
     /* All problems of an agent (base/log/problems.h), after each change. */
-    AGENT_PROBLEMS
+    AGENT_PROBLEMS,
+    AGENT_UPDATE_PART /* precedes the rest of an AGENT_UPDATE that exceeds a frame */
 };
 
 /* The tokens of an agent's configuration. Each may be empty. */

@@ -29,6 +29,8 @@ struct reg_cache_port {
     /* Protects a cached service or node from eviction. @key is its reg_watch_key() with
      * REG_W_SERVICE or REG_W_NODE. It takes no lock. */
     void (*used)(struct reg_cache_port *self, uint64_t key);
+    /* Returns the cause of the last E_DENIED for such a key, as a static text. */
+    const char *(*denial)(struct reg_cache_port *self, uint64_t key);
 };
 
 enum { REG_DATACENTER_SIZE = 64 }; /* bytes of a name with its terminator */

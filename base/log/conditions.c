@@ -141,8 +141,8 @@ const struct condition_row conditions[CONDITION_COUNT] = {
         "Correct the cause. A running client keeps its last instances, and gets no changes. It "
         "reads a new token from its bootstrap file only when it restarts."),
     ROW(XDS_UNCACHED, "xds_uncached", WARNING, SERVICE, ON_AGENTS | SLOW_RETRIES, 0,
-        "Let acl.tokens.agent of that agent read all services and nodes. If the token has these "
-        "permissions, the agent's log has the reason. Until then, use a server for xDS."),
+        "Remove the cause, which is usually that acl.tokens.agent of that agent cannot read all "
+        "services and nodes. Until then, use a server for xDS."),
     ROW(XDS_OMITTED, "xds_omitted", WARNING, INSTANCES, ON_AGENTS, 0,
         "Register the instances with an IP address and a port."),
     ROW(REGISTRATION_REJECTED, "registration_rejected", WARNING, ALL_SERVICES, ON_AGENTS, 60,

@@ -208,6 +208,8 @@ static void control_on_frame(void *owner, uint8_t type, struct slice payload)
         rc = control_on_heartbeat(control, payload);
     } else if (type == AGENT_UPDATE && control->phase != CONTROL_LEAVING) {
         rc = subscriptions_on_update(control->parts.subscriptions, payload);
+    } else if (type == AGENT_UPDATE_PART && control->phase != CONTROL_LEAVING) {
+        rc = subscriptions_on_part(control->parts.subscriptions, payload);
     } /* A newer server may send other frames. */
     if (rc != 0) {
         control_lose(control, "the server sent a malformed message", false);

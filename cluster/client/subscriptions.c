@@ -64,6 +64,22 @@ static void subscriptions_forget_denials(struct subscriptions *subscriptions)
     }
 }
 
+static void subscriptions_note_cause(struct subscriptions *subscriptions,
+                                     enum reg_cache_kind kind,
+                                     struct slice name,
+                                     const char *cause)
+{
+    atomic_store(&subscriptions->causes[subscriptions_denial_key(kind, name) % DENIAL_SLOTS],
+                 cause);
+}
+
+static const char *subscriptions_denial(struct reg_cache_port *port, uint64_t key)
+{
+    const char *cause =
+        atomic_load(&container_of(port, struct subscriptions, port)->causes[key % DENIAL_SLOTS]);
+    return cause != NULL ? cause : "the name is invalid, or was evicted from the full cache";
+}
+
 /* Drops @entry, and makes fetches of its name fail until the next maintenance. */
 static void subscriptions_reject(struct subscriptions *subscriptions, struct cache_entry *entry)
 {
@@ -74,12 +90,14 @@ static void subscriptions_reject(struct subscriptions *subscriptions, struct cac
     cache_entry_drop(subscriptions, entry);
 }
 
+/* Records and logs why a name cannot be cached. @reason is static. */
 static void subscriptions_warn(struct subscriptions *subscriptions,
                                enum reg_cache_kind kind,
                                struct slice name,
                                const char *reason)
 {
     const uint64_t now_ms = uv_now(subscriptions->options.loop);
+    subscriptions_note_cause(subscriptions, kind, name, reason);
     if (now_ms < subscriptions->next_warning_ms) {
         return;
     }
@@ -97,9 +115,14 @@ static void subscriptions_log_denial(struct subscriptions *subscriptions,
     if (update->denial != REG_DENIAL_PERMISSION) {
         subscriptions_warn(subscriptions, update->kind, update->name,
                            update->denial == REG_DENIAL_SIZE
-                               ? "it has too many records"
+                               ? "it has too many records, or they are too large"
                                : "the server has too many subscriptions");
-    } else if (!subscriptions->logged_permission) {
+        return;
+    }
+    subscriptions_note_cause(
+        subscriptions, update->kind, update->name,
+        "its acl.tokens.agent needs service:read for it, and node:read for all nodes");
+    if (!subscriptions->logged_permission) {
         subscriptions->logged_permission = true;
         log_warn("agent.cache",
                  "The agent's tokens cannot fill the cache, so lookups are forwarded and need a "
@@ -123,6 +146,8 @@ static void subscriptions_on_deadline(uv_timer_t *timer)
         struct list *waiter;
         /* The subscription goes on, and serves later requests. */
         while (now_ms >= entry->deadline_ms && (waiter = list_pop(&entry->waiters)) != NULL) {
+            subscriptions_note_cause(subscriptions, entry->kind, entry->name,
+                                     "the server has not sent it yet");
             subscriptions_reply(container_of(waiter, struct reg_fetch_req, reply.link), E_DENIED);
         }
         waiting = waiting || !list_empty(&entry->waiters);
@@ -407,7 +432,7 @@ static void subscriptions_apply(struct subscriptions *subscriptions,
     }
 }
 
-int subscriptions_on_update(struct subscriptions *subscriptions, struct slice payload)
+static int subscriptions_receive(struct subscriptions *subscriptions, struct slice payload)
 {
     struct reg_update update;
     if (reg_update_decode_header(payload, &update) != 0 ||
@@ -434,6 +459,26 @@ int subscriptions_on_update(struct subscriptions *subscriptions, struct slice pa
         subscriptions_apply(subscriptions, entry, payload);
     }
     return 0;
+}
+
+int subscriptions_on_part(struct subscriptions *subscriptions, struct slice payload)
+{
+    subscriptions->parts.max = REG_UPDATE_SIZE_MAX;
+    buf_add_slice(&subscriptions->parts, payload);
+    return buf_ok(&subscriptions->parts) ? 0 : E_PROTO;
+}
+
+int subscriptions_on_update(struct subscriptions *subscriptions, struct slice payload)
+{
+    if (subscriptions->parts.len == 0) {
+        return subscriptions_receive(subscriptions, payload);
+    }
+    int rc = subscriptions_on_part(subscriptions, payload);
+    struct buf whole = subscriptions->parts;
+    subscriptions->parts = (struct buf)BUF_INIT;
+    rc = rc == 0 ? subscriptions_receive(subscriptions, buf_slice(&whole)) : rc;
+    buf_fini(&whole);
+    return rc;
 }
 
 /* ---- the connection ---- */
@@ -480,6 +525,7 @@ bool subscriptions_ready(const struct subscriptions *subscriptions)
 void subscriptions_disconnect(struct subscriptions *subscriptions)
 {
     subscriptions->connected = false;
+    buf_fini(&subscriptions->parts);
     subscriptions_forget_denials(subscriptions);
     struct list *next;
     for (struct list *link = subscriptions->entries.next; link != &subscriptions->entries;
@@ -548,6 +594,7 @@ static void subscriptions_release_entries(struct subscriptions *subscriptions)
     while ((link = list_pop(&subscriptions->entries)) != NULL) {
         cache_entry_free(subscriptions, container_of(link, struct cache_entry, link), E_CANCELED);
     }
+    buf_fini(&subscriptions->parts);
     reg_reader_close(subscriptions->reader);
 }
 
@@ -559,7 +606,8 @@ int subscriptions_new(struct subscriptions **out,
     if (subscriptions == NULL) {
         return err_set(e, E_NOMEM, "out of memory");
     }
-    subscriptions->port = (struct reg_cache_port){subscriptions_fetch, subscriptions_used};
+    subscriptions->port =
+        (struct reg_cache_port){subscriptions_fetch, subscriptions_used, subscriptions_denial};
     subscriptions->options = *options;
     subscriptions->names_metric = metrics_declare(
         &(struct metric_spec){.kind = METRIC_GAUGE,

@@ -43,6 +43,8 @@ void subscriptions_connect(struct subscriptions *subscriptions,
                            const struct agent_welcome *welcome);
 /* Applies an AGENT_UPDATE. Returns 0, or E_PROTO if the connection must be closed. */
 int subscriptions_on_update(struct subscriptions *subscriptions, struct slice payload);
+/* Keeps an AGENT_UPDATE_PART for the next update, with the same results. */
+int subscriptions_on_part(struct subscriptions *subscriptions, struct slice payload);
 /* Returns true once every subscription of subscriptions_connect() has had its first update. */
 bool subscriptions_ready(const struct subscriptions *subscriptions);
 /* Fails the pending requests with E_CONN. */

@@ -47,14 +47,16 @@ struct subscriptions {
     bool has_outdated;
     bool connected;
     uint64_t store_index; /* of the last update on this connection */
+    struct buf parts;     /* of the next update */
     struct acl_salts salts;
     bool logged_permission;
     uint64_t next_warning_ms;
     unsigned names_metric;
 
-    /* Any thread uses these two tables. A key has one slot in each. */
+    /* Any thread uses these tables. A key has one slot in each. */
     atomic_bool used[USAGE_SLOTS];              /* since the last maintenance */
     atomic_uint_fast64_t denials[DENIAL_SLOTS]; /* the watch keys of denied names */
+    const char *_Atomic causes[DENIAL_SLOTS];   /* of the last E_DENIED */
 };
 
 /* ---- subscriptions_entries.c ---- */

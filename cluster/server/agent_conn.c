@@ -13,6 +13,7 @@
 #include "base/log/metrics.h"
 #include "base/log/problems.h"
 #include "registry/lookups/agent_lookups.h"
+#include "transport/frame.h"
 
 enum {
     AGENTS_MAX = 50000,
@@ -124,6 +125,9 @@ static void agent_conn_send_update(void *owner, struct slice payload)
 {
     struct agent_conn *agent = owner;
     metrics_count(agent->listener->metrics.update_bytes, payload.len);
+    for (; payload.len > FRAME_MAX; payload = slice_from(payload, FRAME_MAX)) {
+        agent_conn_send_bytes(agent, AGENT_UPDATE_PART, slice_of(payload.p, FRAME_MAX));
+    }
     agent_conn_send_bytes(agent, AGENT_UPDATE, payload);
 }
 

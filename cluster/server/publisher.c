@@ -14,6 +14,7 @@
 #include "registry/snapshot/snapshot.h"
 
 enum {
+    ABRIDGED_FEATURE_VERSION = 16, /* of the first agents that accept abridged records */
     NS_PER_MS = 1000000,
     PASS_INTERVAL_MS = 20,
     PASS_PAUSE_FACTOR = 3, /* after a long pass, so that passes use a quarter of the thread */
@@ -331,8 +332,7 @@ static uint8_t subscriber_denial(struct subscriber *subscriber, const struct reg
                        subscriber->publisher->n_subscriptions >= SUBSCRIPTIONS_TOTAL_MAX)) {
         return REG_DENIAL_LIMIT;
     }
-    if (name->kind == REG_CACHE_SERVICE &&
-        publisher_is_oversized(subscriber->publisher, name->name)) {
+    if (name->kind == REG_CACHE_SERVICE && publisher_is_oversized(subscriber, name->name)) {
         return REG_DENIAL_SIZE;
     }
     return subscriber_may_read(subscriber, name) ? 0 : REG_DENIAL_PERMISSION;
@@ -410,6 +410,7 @@ struct subscriber *subscriber_new(struct publisher *publisher,
     subscriber->publisher = publisher;
     subscriber->output = *output;
     subscriber->owner = owner;
+    subscriber->accepts_abridged = hello->feature_version >= ABRIDGED_FEATURE_VERSION;
     subscriber->saw_lost_writes =
         hello->highest_index > reg_published_index(publisher->options.store);
     list_init(&subscriber->subscriptions);

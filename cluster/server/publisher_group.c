@@ -10,8 +10,10 @@
 enum {
     RETAINED_BYTES_MIN = 32 * 1024,
     OVERSIZED_MS = 60 * 1000,
-    SERVICE_BYTES_MAX = 8 * 1024 * 1024, /* of the items in one update */
-    NODE_BYTES_MAX = 15 * 1024 * 1024    /* an agent needs its own node, so this fills a frame */
+    ABRIDGE_ABOVE_BYTES = 8 * 1024 * 1024, /* of a service's records */
+    RESTORE_BELOW_BYTES = 6 * 1024 * 1024,
+    ITEMS_BYTES_MAX = 15 * 1024 * 1024, /* one frame; only abridged records may need more */
+    HEADER_BYTES_MAX = 4096
 };
 
 static int publisher_group_order(const void *a, const void *b)
@@ -150,20 +152,22 @@ static void publisher_group_retain_complete(struct publisher_group *group)
     *slot = group;
 }
 
-bool publisher_is_oversized(const struct publisher *publisher, struct slice service)
+bool publisher_is_oversized(const struct subscriber *subscriber, struct slice service)
 {
+    const struct publisher *publisher = subscriber->publisher;
     const uint64_t key = reg_watch_key(REG_W_SERVICE, service);
     const struct oversized_service *slot = &publisher->oversized[key % OVERSIZED_SLOTS];
-    return slot->key == key && uv_now(publisher->options.loop) < slot->until_ms;
+    return slot->key == key && uv_now(publisher->options.loop) < slot->until_ms &&
+           !(slot->fits_abridged && subscriber->accepts_abridged);
 }
 
-static void publisher_group_note_oversized(const struct publisher_group *group)
+static void publisher_group_note_oversized(const struct publisher_group *group, bool fits_abridged)
 {
     struct publisher *publisher = group->publisher;
     const uint64_t key = reg_watch_key(REG_W_SERVICE, group->records.name);
     if (group->records.kind == REG_CACHE_SERVICE) {
-        publisher->oversized[key % OVERSIZED_SLOTS] =
-            (struct oversized_service){key, uv_now(publisher->options.loop) + OVERSIZED_MS};
+        publisher->oversized[key % OVERSIZED_SLOTS] = (struct oversized_service){
+            key, uv_now(publisher->options.loop) + OVERSIZED_MS, fits_abridged};
     }
 }
 
@@ -189,6 +193,7 @@ void publisher_group_release(struct publisher_group *group)
 struct group_reading {
     struct buf changes;
     bool changed;
+    bool replaces; /* the subscribers need all records, and not only the changes */
 };
 
 static int publisher_group_read(struct publisher_group *group,
@@ -202,7 +207,8 @@ static int publisher_group_read(struct publisher_group *group,
     const uint64_t checks_index = records->checks_index;
     const bool had_detached_checks = records->has_detached_checks;
     const bool has_acls = publisher_group_has_acls(group);
-    out->changes.max = records->kind == REG_CACHE_NODE ? NODE_BYTES_MAX : SERVICE_BYTES_MAX;
+    out->changes.max =
+        records->is_abridged ? REG_UPDATE_SIZE_MAX - HEADER_BYTES_MAX : ITEMS_BYTES_MAX;
     publisher_group_discard_complete(group);
     group->complete.max = out->changes.max;
     list_remove(&group->link);
@@ -228,12 +234,30 @@ static int publisher_group_read(struct publisher_group *group,
     return rc;
 }
 
+/* Reads the group, and again if the size of a service has crossed the limit for its outputs. */
+static int publisher_group_read_fitting(struct publisher_group *group,
+                                        bool wants_complete,
+                                        struct group_reading *out)
+{
+    struct reg_export *records = &group->records;
+    const int rc = publisher_group_read(group, wants_complete, out);
+    const size_t limit = records->is_abridged ? RESTORE_BELOW_BYTES : ABRIDGE_ABOVE_BYTES;
+    if (rc != 0 || records->kind != REG_CACHE_SERVICE ||
+        records->is_abridged == (records->full_size > limit)) {
+        return rc;
+    }
+    records->is_abridged = !records->is_abridged;
+    out->replaces = true;
+    return publisher_group_read(group, true, out);
+}
+
 static struct reg_update publisher_group_header(const struct publisher_group *group,
                                                 enum reg_update_status status)
 {
     const struct publisher *publisher = group->publisher;
     return (struct reg_update){.kind = (uint8_t)group->records.kind,
                                .status = (uint8_t)status,
+                               .denial = group->records.is_abridged ? REG_DENIAL_SIZE : 0,
                                .name = group->records.name,
                                .store_index = publisher->store_index,
                                .restored_index = publisher->restored_index,
@@ -264,7 +288,7 @@ static void publisher_group_deliver(struct subscription *subscription, const str
         subscription_end(subscription, REG_DENIAL_PERMISSION);
         return;
     }
-    if (!buf_ok(payload)) {
+    if (!buf_ok(payload) || (records->is_abridged && !subscriber->accepts_abridged)) {
         subscription_end(subscription, REG_DENIAL_SIZE);
         return;
     }
@@ -279,7 +303,7 @@ static void publisher_group_deliver(struct subscription *subscription, const str
 static void publisher_group_broadcast(struct publisher_group *group,
                                       const struct group_reading *reading)
 {
-    const bool complete = publisher_group_has_acls(group);
+    const bool complete = reading->replaces || publisher_group_has_acls(group);
     struct buf payload = BUF_INIT;
     publisher_group_encode(group, complete ? REG_UPDATE_COMPLETE : REG_UPDATE_CHANGES,
                            complete ? &group->complete : &reading->changes, &payload);
@@ -292,7 +316,10 @@ static void publisher_group_broadcast(struct publisher_group *group,
         if (!list_empty(&subscription->in_pending)) {
             continue;
         }
-        if (subscriber_has_room(subscriber, REG_UPDATE_CHANGES)) {
+        if (subscriber_has_room(subscriber,
+                                reading->replaces ? REG_UPDATE_COMPLETE : REG_UPDATE_CHANGES)) {
+            subscriber->complete_bytes =
+                reading->replaces ? payload.len : subscriber->complete_bytes;
             publisher_group_deliver(subscription, &payload);
         } else {
             list_push(&subscriber->pending, &subscription->in_pending);
@@ -343,14 +370,15 @@ void publisher_group_publish(struct publisher_group *group, struct subscription 
 {
     struct group_reading reading = {.changes = BUF_INIT};
     const bool reads = publisher_group_needs_reading(group, joining);
-    const int rc = reads ? publisher_group_read(group, joining != NULL, &reading) : 0;
-    if (rc == E_TOOBIG || !buf_ok(&group->complete)) {
-        publisher_group_note_oversized(group);
+    const int rc = reads ? publisher_group_read_fitting(group, joining != NULL, &reading) : 0;
+    const bool fits = rc != E_TOOBIG && buf_ok(&group->complete);
+    if (!fits || group->records.is_abridged) {
+        publisher_group_note_oversized(group, fits);
     }
     if (rc != 0) {
         publisher_group_end_all(group, rc == E_TOOBIG ? REG_DENIAL_SIZE : REG_DENIAL_LIMIT);
     }
-    if (rc == 0 && reading.changed) {
+    if (rc == 0 && (reading.changed || reading.replaces)) {
         publisher_group_broadcast(group, &reading);
     }
     if (rc == 0 && joining != NULL) {

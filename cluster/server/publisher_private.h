@@ -47,6 +47,7 @@ struct publisher {
     struct oversized_service {
         uint64_t key; /* its watch key */
         uint64_t until_ms;
+        bool fits_abridged;
     } oversized[OVERSIZED_SLOTS];
 
     uv_timer_t pass_timer;
@@ -77,6 +78,7 @@ struct subscriber {
     uint64_t acl_generation; /* at which @rights were resolved */
     bool rights_changed;     /* since all subscriptions were last authorized */
     bool saw_lost_writes;    /* the agent's index was above the store's when it connected */
+    bool accepts_abridged;   /* reg_update_is_abridged() */
     struct list subscriptions;
     struct list pending;
     size_t n_subscriptions;
@@ -115,8 +117,8 @@ struct publisher_group *publisher_group_find(struct publisher *publisher,
 struct publisher_group *publisher_group_new(struct publisher *publisher,
                                             enum reg_cache_kind kind,
                                             struct slice name);
-/* Returns whether @service was recently found to be too large for an update. */
-bool publisher_is_oversized(const struct publisher *publisher, struct slice service);
+/* Returns whether @service was recently found to be too large for @subscriber. */
+bool publisher_is_oversized(const struct subscriber *subscriber, struct slice service);
 /* Frees @group if it has no subscriptions. */
 void publisher_group_release(struct publisher_group *group);
 /* Sends the changes of @group to its current subscriptions, and makes the pending subscription

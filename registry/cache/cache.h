@@ -46,6 +46,8 @@ void reg_cache_end_periods(struct reg *r, int64_t wall_ns);
 /* Returns whether the store has all records of @name. The name of a token is the hash of its
  * secret. Call it inside a read transaction. */
 bool reg_cache_contains(struct reg_reader *rd, enum reg_cache_kind kind, struct slice name);
+/* Returns true if the cached records of @service lack outputs (reg_update_is_abridged()). */
+bool reg_cache_is_abridged(struct reg_reader *rd, struct slice service);
 
 /* ---- For the owner of the subscriptions. Readers see each change after reg_commit(). ---- */
 

@@ -225,6 +225,15 @@ static void cache_apply_inventory(struct reg *r, struct slice body)
     }
 }
 
+/* Returns true if the subscription of its node has already stored this version of @check. */
+static bool cache_node_has_check(struct reg *r, const struct reg_check *check)
+{
+    struct reg_check stored;
+    return cache_has_name(r, REG_CACHE_NODE, check->node) &&
+           rows_find_check(r, check->node, check->check_id, &stored) &&
+           stored.modify_index == check->modify_index && stored.output.len > check->output.len;
+}
+
 static void cache_store_item(struct reg *r,
                              const struct reg_update *update,
                              const struct reg_update_item *item)
@@ -232,7 +241,9 @@ static void cache_store_item(struct reg *r,
     if (item->type == REG_ITEM_NODE) {
         cache_put_node(r, &item->node);
     } else if (item->type == REG_ITEM_CHECK) {
-        cache_put_check(r, &item->check);
+        if (!reg_update_is_abridged(update) || !cache_node_has_check(r, &item->check)) {
+            cache_put_check(r, &item->check);
+        }
     } else if (item->type == REG_ITEM_SERVICE) {
         cache_put_service(r, &item->service);
         if (update->kind == REG_CACHE_SERVICE) {

@@ -7,7 +7,9 @@
  *
  * The row keeps the servers' indexes of a service. The index tables hold the indexes that readers
  * see, which differ only after a local command that no update follows, or after a change of the
- * split that has no index of its own. */
+ * split that has no index of its own.
+ *
+ * A service with abridged records also has the row "cache-abridged", name. */
 #include "base/codec.h"
 #include "registry/acl/acl_object.h"
 #include "registry/cache/cache_private.h"
@@ -38,6 +40,24 @@ static struct slice cache_name_key(struct key *key, unsigned kind, struct slice 
         key_name(key, name);
     }
     return key_slice(key);
+}
+
+static struct slice cache_abridged_key(struct key *key, struct slice service)
+{
+    key_reset(key);
+    key_id(key, SLICE_LIT("cache-abridged"));
+    key_name(key, service);
+    return key_slice(key);
+}
+
+static void cache_set_abridged(struct reg *r, struct slice service, bool is_abridged)
+{
+    struct key key;
+    if (is_abridged) {
+        tx_put(r->tx, T_META, cache_abridged_key(&key, service), SLICE_LIT("1"));
+    } else {
+        (void)tx_del(r->tx, T_META, cache_abridged_key(&key, service)); /* it is seldom there */
+    }
 }
 
 FIELDS(cache_name,
@@ -292,6 +312,7 @@ void cache_name_apply(struct reg *r, const struct reg_update *update)
         cache_adopt_index(r, REG_W_SERVICE_CHECKS, name.name, name.checks_index,
                           update->checks_index);
         name.unconfirmed = name.unconfirmed && name.index == update->index;
+        cache_set_abridged(r, name.name, reg_update_is_abridged(update));
         name.index = update->index;
         name.checks_index = update->checks_index;
     } else if (update->wide.nodes != 0) {
@@ -306,6 +327,7 @@ void cache_name_remove(struct reg *r, enum reg_cache_kind kind, struct slice nam
     struct key key;
     (void)tx_del(r->tx, T_META, cache_name_key(&key, kind, name)); /* the caller has found it */
     if (kind == REG_CACHE_SERVICE) {
+        cache_set_abridged(r, name, false);
         index_store(r, REG_W_SERVICE, name, 0);
         index_store(r, REG_W_SERVICE_CHECKS, name, 0);
     }
@@ -341,6 +363,13 @@ bool reg_cache_contains(struct reg_reader *rd, enum reg_cache_kind kind, struct 
     }
     return (kind == REG_CACHE_NODE && cache_is_local_node(rd->reg, name)) ||
            cache_name_find(rd->tx, kind, name, &unused);
+}
+
+bool reg_cache_is_abridged(struct reg_reader *rd, struct slice service)
+{
+    struct key key;
+    struct slice unused;
+    return tx_get(rd->tx, T_META, cache_abridged_key(&key, service), &unused);
 }
 
 bool reg_cache_summary(struct reg_reader *rd,

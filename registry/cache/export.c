@@ -15,6 +15,8 @@
 #include "registry/catalog/warmup.h"
 #include "registry/routes/route_split.h"
 
+enum { ABRIDGED_OUTPUT_MAX = 64 }; /* bytes */
+
 struct reading {
     const struct reg_export *previous;
     struct reg_export next;
@@ -83,6 +85,7 @@ static void export_record(struct reading *reading,
         buf_reset(&reading->scratch);
         reg_update_put_item(&reading->scratch, item);
         reading->failed = reading->failed || !buf_ok(&reading->scratch);
+        reading->next.full_size += reading->scratch.len;
         const uint32_t content = crc32c(0, reading->scratch.p, reading->scratch.len);
         reading->next.hash += export_combine(key_hash + content, version);
     }
@@ -98,9 +101,15 @@ static void export_note_service(struct reading *reading, struct slice name)
 
 static void export_check(struct reading *reading, const struct reg_check *check, uint64_t context)
 {
-    const struct reg_update_item item = {.type = REG_ITEM_CHECK, .check = *check};
+    struct reg_update_item item = {.type = REG_ITEM_CHECK, .check = *check};
     if (check->service_id.len > 0) {
         export_note_service(reading, check->service_name);
+    }
+    /* The checks of a node are shared with other services, so they stay complete. */
+    if (reading->next.is_abridged && check->service_id.len > 0 &&
+        check->output.len > ABRIDGED_OUTPUT_MAX) {
+        reading->next.full_size += check->output.len;
+        item.check.output.len = 0;
     }
     export_record(reading, &item, export_combine(check->modify_index, context));
     if (reading->next.kind == REG_CACHE_NODE && reg_maintenance_period(check).len > 0) {
@@ -417,12 +426,13 @@ int reg_export_read(struct reg_export *export,
                     struct buf *changes,
                     struct buf *complete)
 {
-    struct reading reading = {.previous = export,
-                              .next = {.kind = export->kind, .name = export->name},
-                              .rd = rd,
-                              .changes = changes,
-                              .complete = complete,
-                              .restored_index = reg_restored_index(rd)};
+    struct reading reading = {
+        .previous = export,
+        .next = {.kind = export->kind, .name = export->name, .is_abridged = export->is_abridged},
+        .rd = rd,
+        .changes = changes,
+        .complete = complete,
+        .restored_index = reg_restored_index(rd)};
     export_visit(&reading);
     if (changes != NULL) {
         export_removals(&reading);

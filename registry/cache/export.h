@@ -9,13 +9,15 @@
 #include "registry/cache/update.h"
 #include "registry/core/reader.h"
 
-enum { REG_EXPORT_RECORDS_MAX = 131072 };
+enum { REG_EXPORT_RECORDS_MAX = 262144 };
 
 /* Set @kind and @name, which is borrowed, and zero the other fields. */
 struct reg_export {
     enum reg_cache_kind kind;
     struct slice name;
+    bool is_abridged; /* omits long outputs of instances' checks; the owner can change it */
     /* The results of the last reading. */
+    size_t full_size;      /* of the records in bytes, with all outputs */
     uint64_t hash;         /* reg_update.hash; 0 before the first reading */
     uint64_t index;        /* reg_update.index of a service */
     uint64_t checks_index; /* reg_update.checks_index of a service */

@@ -35,7 +35,7 @@ struct reg_update {
     uint64_t store_index;    /* the server's index when it read the records */
     uint64_t restored_index; /* the server's reg_restored_index() */
     uint8_t rules;           /* the server's reg_feature_version() */
-    uint8_t denial;          /* enum reg_update_denial, with REG_UPDATE_DENIED */
+    uint8_t denial;          /* enum reg_update_denial; see also reg_update_is_abridged() */
     uint64_t hash;           /* identifies the records after this update; see reg_subscribe */
     uint64_t index;          /* of a service: that of REG_W_SERVICE */
     uint64_t checks_index;   /* of a service: that of REG_W_SERVICE_CHECKS */
@@ -43,6 +43,14 @@ struct reg_update {
         wide; /* of REG_CACHE_SYSTEM; zeros if the update does not report them */
     struct slice items;
 };
+
+/* Returns true if the service is so large that its records lack the long outputs of its checks. */
+static inline bool reg_update_is_abridged(const struct reg_update *update)
+{
+    return update->status != REG_UPDATE_DENIED && update->denial == REG_DENIAL_SIZE;
+}
+
+enum { REG_UPDATE_SIZE_MAX = 28 * 1024 * 1024 }; /* bytes; it fits into a connection's queue */
 
 void reg_update_encode(struct buf *out, const struct reg_update *message);
 /* Decodes everything except the items. Returns 0 or E_PROTO. */

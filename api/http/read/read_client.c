@@ -67,7 +67,8 @@ bool read_client_admits(struct request *r, struct api_resource *res)
     if (!connected && !r->read.stale) {
         return read_client_refuse(res, 500, request_explain_outage(r));
     }
-    if (!reg_cache_contains(r->pub.reader, REG_CACHE_SERVICE, r->pub.tail)) {
+    if (!reg_cache_contains(r->pub.reader, REG_CACHE_SERVICE, r->pub.tail) ||
+        reg_cache_is_abridged(r->pub.reader, r->pub.tail)) {
         *res = (struct api_resource){
             .status = 500,
             .error = "The service was removed from this agent's cache; repeat the request",
