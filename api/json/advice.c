@@ -9,6 +9,7 @@
 
 #include "api/json/decode.h"
 #include "api/json/registration.h"
+#include "api/xds/call_policy.h"
 #include "base/duration.h"
 #include "base/net/host.h"
 #include "base/net/url.h"
@@ -126,6 +127,27 @@ static void judge_zone(struct advice *a, const struct reg_service *s)
     }
 }
 
+static void judge_call_policy(struct advice *a, const struct reg_service *s)
+{
+    struct call_policy policy;
+    const struct call_policy_faults faults = call_policy_read(s->meta, &policy);
+    if (faults.timeout) {
+        say(a, "Meta " CALL_TIMEOUT_KEY " \"%s\" sets no timeout: use a duration from 1ms to 24h",
+            show(reg_map_value(s->meta, CALL_TIMEOUT_KEY)).text);
+    }
+    if (faults.retries) {
+        say(a, "Meta " CALL_RETRIES_KEY " \"%s\" allows no retry: use a number from 0 to %d",
+            show(reg_map_value(s->meta, CALL_RETRIES_KEY)).text, CALL_RETRIES_MAX);
+    }
+    if (faults.retry_on) {
+        say(a,
+            "Meta " CALL_RETRY_ON_KEY
+            " \"%s\" allows no retry: list unavailable, cancelled, "
+            "deadline-exceeded, internal or resource-exhausted, with commas",
+            show(reg_map_value(s->meta, CALL_RETRY_ON_KEY)).text);
+    }
+}
+
 void advise_meta(struct advice *a, const struct reg_service *s)
 {
     struct slice warmup;
@@ -140,6 +162,7 @@ void advise_meta(struct advice *a, const struct reg_service *s)
     }
     judge_boolean(a, s, FAIL_OPEN_KEY);
     judge_zone(a, s);
+    judge_call_policy(a, s);
 }
 
 void advise_service(struct advice *a, const struct reg_service *s)

@@ -1,31 +1,22 @@
-/* Serving instances get the priority 0 and backups the priority 1, so a client leaves its zone by
- * itself if no instance there accepts connections. The weight of an endpoint is its portion of all
- * calls, which combines the split, the registered weight and the warm-up step.
+/* Each group of a split that has a share is a cluster. The clusters are numbered by falling share,
+ * so the first one, which also serves without a split, keeps its connections when a canary starts
+ * or ends. A cluster beyond the last group equals the first one. A client can therefore receive the
+ * route and the assignments in any order, and no cluster is empty meanwhile.
  *
- * The endpoints are sorted by a hash of their address. Equal addresses are then adjacent, all
- * agents write the same bytes, and any prefix is a fair sample. */
+ * The weight of an endpoint is its portion of all calls, which combines the split, the registered
+ * weight and the warm-up step. */
 #include "api/xds/assignment.h"
 
-#include "api/xds/resources.h"
-#include "base/clock.h"
-#include "registry/core/age.h"
-#include "registry/history/changelog.h"
 #include "registry/ports.h"
 #include "registry/query/visibility.h"
 #include "registry/selection/last_resort.h"
 #include "registry/zones/zone.h"
 
-/* It limits the time that one source takes from the other sources of its thread. */
-enum { HISTORY_CHANGES_MAX = 2048 };
-
-/* The weights of one priority add up to about this, and clients reject a sum of 2^32. */
+/* The weights of one priority add up to at most twice this, and clients reject a sum of 2^32. */
 static const double weight_total = 1e8;
 
-struct endpoint {
-    struct xds_address address;
-    unsigned priority;
-    double portion;
-};
+/* A client moves to the next tier by itself if no instance of a tier accepts connections. */
+enum { TIER_SERVING, TIER_OTHER_ZONES, TIER_OTHER_GROUPS };
 
 /* ---- reading ---- */
 
@@ -39,13 +30,6 @@ static struct xds_instance assignment_instance(const struct candidate *candidate
         instance.ip = ip_unmap(instance.ip);
     }
     return instance;
-}
-
-/* Returns false if memory is exhausted. An unusable instance is skipped. */
-static bool assignment_add_address(struct xds_addresses *out, const struct xds_instance *instance)
-{
-    const struct xds_address address = xds_address_of(instance->ip, instance->port);
-    return instance->ip.len == 0 || vector_push(&out->list, &address);
 }
 
 /* Returns true if @service has the tag and the port of @target, and stores that port. */
@@ -69,13 +53,16 @@ static bool assignment_read_instance(struct xds_instances *out,
     if (candidate.node == NULL || !assignment_matches(&out->target, service, &port)) {
         return true;
     }
-    if (is_passing && out->is_zone_aware) {
+    struct call_policy policy;
+    (void)call_policy_read(service->meta, &policy); /* the registration has warned of faults */
+    out->policy = out->n_registered++ == 0 ? policy : call_policy_combine(out->policy, policy);
+    if (!is_passing) {
+        return true;
+    }
+    if (out->is_zone_aware) {
         candidate_read_zone(&candidate, service);
     }
     const struct xds_instance instance = assignment_instance(&candidate, service, port);
-    if (!is_passing) {
-        return assignment_add_address(&out->former, &instance);
-    }
     if (instance.ip.len == 0 && out->n_unusable++ == 0) {
         out->unusable_id = service->id;
     }
@@ -117,71 +104,9 @@ bool xds_instances_read(struct xds_instances *out, struct reg_reader *rd, struct
     return has_memory;
 }
 
-/* Adds the address that @service had in the reader's state. Returns false without memory. */
-static bool assignment_read_former(struct xds_instances *out,
-                                   struct reg_reader *rd,
-                                   const struct reg_service *service)
-{
-    struct candidate_reader reader = {.rd = rd};
-    struct candidate candidate;
-    int32_t port;
-    (void)candidate_read(&reader, service, true, &candidate); /* its health does not matter */
-    if (candidate.node == NULL || !slice_ieq(service->name, out->target.service) ||
-        !assignment_matches(&out->target, service, &port)) {
-        return true;
-    }
-    const struct xds_instance instance = assignment_instance(&candidate, service, port);
-    return assignment_add_address(&out->former, &instance);
-}
-
-bool xds_instances_read_history(struct xds_instances *out, struct reg_reader *rd)
-{
-    struct reg_history history;
-    reg_history(rd, &history);
-    if (history.from_index == 0 || out->target.service.len == 0) {
-        return true;
-    }
-    /* With an ACL filter or a filter of kinds, the iterator would skip changes without a limit. */
-    const struct acl *acl = reg_read_as(rd, NULL);
-    const uint64_t start =
-        reg_index_before(rd, XDS_DEPARTURE_RETENTION_S * INT64_C(1000), clock_wall_ns());
-    struct reg_changelog *log = reg_changelog_backward(rd, UINT64_MAX);
-    struct reg_change change;
-    bool has_memory = true;
-    reg_changelog_filter_after(log, start);
-    reg_changelog_filter_service(log, out->target.service, false);
-    for (int i = 0; has_memory && i < HISTORY_CHANGES_MAX && reg_changelog_next(log, &change);
-         i++) {
-        const struct reg_service *before = &change.before.service;
-        if (change.kind == REG_KIND_SERVICE && change.existed &&
-            reg_instance_is_visible(acl, before->name, before->node)) {
-            reg_changelog_read_before(log);
-            has_memory = assignment_read_former(out, rd, before);
-        }
-    }
-    reg_changelog_end(log);
-    (void)reg_read_as(rd, acl);
-    return has_memory;
-}
-
 void xds_instances_fini(struct xds_instances *instances)
 {
     vector_fini(&instances->list);
-    vector_fini(&instances->former.list);
-}
-
-bool xds_instances_note_departures(const struct xds_instances *instances,
-                                   struct xds_departures *departures,
-                                   uint64_t now_s)
-{
-    struct xds_addresses passing = {0};
-    for (size_t i = 0; i < instances->list.len; i++) {
-        if (!assignment_add_address(&passing, &instances->list.items[i])) {
-            vector_fini(&passing.list);
-            return false;
-        }
-    }
-    return xds_departures_update(departures, &passing, &instances->former, now_s);
 }
 
 /* ---- encoding ---- */
@@ -223,48 +148,50 @@ void xds_instances_explain_split(const struct xds_instances *instances, struct b
     }
 }
 
-/* Stores the instances that get calls in @out, and returns their number. */
-static size_t assignment_collect(const struct xds_instances *instances,
-                                 struct slice zone,
-                                 struct endpoint *out)
+/* Sets the weights of the clusters in @route. Returns the group that @cluster serves. */
+static unsigned assignment_rank_groups(const struct selection *selection,
+                                       unsigned cluster,
+                                       struct xds_route *route)
 {
-    const struct selection selection = assignment_select(instances, zone);
+    const unsigned n_groups = selection->split->n_groups;
+    unsigned served = n_groups;
+    for (unsigned group = 0; group < n_groups; group++) {
+        const double share = selection->groups[group].share;
+        unsigned rank = 0;
+        for (unsigned i = 0; i < n_groups; i++) {
+            const double other = selection->groups[i].share;
+            rank += other > share || (other >= share && i < group) ? 1 : 0;
+        }
+        route->weights[rank] = (uint32_t)(share * weight_total);
+        if (share > 0 && (rank == cluster || (rank == 0 && served == n_groups))) {
+            served = group;
+        }
+    }
+    route->weights[0] = route->weights[1] > 0 ? route->weights[0] : 0;
+    return served;
+}
+
+/* Stores the instances of the cluster for @group in @out, and returns their number. */
+static size_t assignment_collect(const struct xds_instances *instances,
+                                 const struct selection *selection,
+                                 unsigned group,
+                                 struct xds_endpoint *out)
+{
     size_t count = 0;
     for (size_t i = 0; i < instances->list.len; i++) {
         const struct xds_instance *instance = &instances->list.items[i];
-        const struct selection_place place = selection_place(&selection, &instance->member);
+        const struct selection_place place = selection_place(selection, &instance->member);
+        const unsigned own_tier = place.role == SELECTION_BACKUP ? TIER_OTHER_ZONES : TIER_SERVING;
+        const uint32_t weight = (uint32_t)(place.portion * weight_total);
         if (instance->ip.len > 0 && place.portion > 0) {
             out[count++] =
-                (struct endpoint){.address = xds_address_of(instance->ip, instance->port),
-                                  .priority = place.role == SELECTION_BACKUP,
-                                  .portion = place.portion};
+                (struct xds_endpoint){.ip = instance->ip,
+                                      .port = instance->port,
+                                      .tier = place.group == group ? own_tier : TIER_OTHER_GROUPS,
+                                      .weight = MAX(weight, 1)};
         }
     }
     return count;
-}
-
-static int endpoint_order(const void *left, const void *right)
-{
-    const struct endpoint *a = left;
-    const struct endpoint *b = right;
-    const int order = xds_address_compare(&a->address, &b->address);
-    return order != 0 ? order : (int)a->priority - (int)b->priority;
-}
-
-/* Merges the sorted endpoints that have the same address. The higher priority takes precedence.
- * Returns the new count. */
-static size_t assignment_merge(struct endpoint *endpoints, size_t count)
-{
-    size_t kept = 0;
-    for (size_t i = 0; i < count; i++) {
-        if (kept == 0 ||
-            xds_address_compare(&endpoints[kept - 1].address, &endpoints[i].address) != 0) {
-            endpoints[kept++] = endpoints[i];
-        } else if (endpoints[kept - 1].priority == endpoints[i].priority) {
-            endpoints[kept - 1].portion += endpoints[i].portion;
-        }
-    }
-    return kept;
 }
 
 static void assignment_add_failure(const struct xds_instances *instances, struct buf *out)
@@ -285,73 +212,26 @@ static void assignment_add_failure(const struct xds_instances *instances, struct
     buf_fini(&reason);
 }
 
-static void assignment_vacate(const struct xds_address *address,
-                              size_t index,
-                              unsigned n_priorities,
-                              struct buf *out)
-{
-    for (unsigned priority = 0; priority < n_priorities; priority++) {
-        xds_body_add_vacancy(out, address, priority, (unsigned)index * n_priorities + priority);
-    }
-}
-
-/* Adds vacancies for the recent departures, and for passing addresses that are not among the
- * sorted @endpoints, such as those with 0% of a split. A client may have had them in any priority.
- * No priority is added for them: C-core would fail over to it while it connects, and fail calls. */
-static void assignment_add_vacancies(const struct xds_departures *departures,
-                                     const struct endpoint *endpoints,
-                                     size_t count,
-                                     unsigned n_priorities,
-                                     struct buf *out)
-{
-    for (size_t i = 0; i < departures->recent.len; i++) {
-        assignment_vacate(&departures->recent.items[i].address, i, n_priorities, out);
-    }
-    size_t next = 0;
-    size_t n_unselected = 0;
-    for (size_t i = 0; i < departures->passing.list.len && n_unselected < XDS_DEPARTURES_MAX; i++) {
-        const struct xds_address *address = &departures->passing.list.items[i];
-        if (next < count && xds_address_compare(address, &endpoints[next].address) == 0) {
-            next++;
-        } else {
-            assignment_vacate(address, departures->recent.len + n_unselected, n_priorities, out);
-            n_unselected++;
-        }
-    }
-}
-
 unsigned xds_instances_encode(const struct xds_instances *instances,
-                              const struct xds_departures *departures,
                               struct slice zone,
-                              struct buf *out,
-                              struct buf *vacancies)
+                              struct xds_localities *out,
+                              struct xds_route *route)
 {
-    struct endpoint *endpoints = reallocarray(NULL, instances->list.len + 1, sizeof *endpoints);
+    struct xds_endpoint *endpoints = reallocarray(NULL, instances->list.len + 1, sizeof *endpoints);
     if (endpoints == NULL) {
-        out->failed = true;
+        out->body->failed = true;
         return 0;
     }
-    size_t count = assignment_collect(instances, zone, endpoints);
-    qsort(endpoints, count, sizeof *endpoints, endpoint_order);
-    count = assignment_merge(endpoints, count);
-    const size_t sample = MIN(count, (size_t)XDS_ENDPOINTS_MAX);
-    unsigned first_priority = 1; /* a sample can lack the serving instances */
-    for (size_t i = 0; i < sample; i++) {
-        first_priority = MIN(first_priority, endpoints[i].priority);
-    }
-    unsigned n_priorities = 1;
-    for (size_t i = 0; i < sample; i++) {
-        const struct endpoint *endpoint = &endpoints[i];
-        const uint32_t weight = (uint32_t)(endpoint->portion * weight_total);
-        const unsigned priority = endpoint->priority - first_priority;
-        xds_body_add_endpoint(out, endpoint->address.ip, endpoint->address.port, MAX(weight, 1),
-                              priority);
-        n_priorities = MAX(n_priorities, priority + 1);
-    }
+    const struct selection selection = assignment_select(instances, zone);
+    *route = (struct xds_route){.policy = instances->policy};
+    route->policy.retry_on = route->policy.retries > 0 ? route->policy.retry_on : 0;
+    const unsigned group = assignment_rank_groups(&selection, instances->target.cluster, route);
+    const size_t count = assignment_collect(instances, &selection, group, endpoints);
+    const unsigned n_written = xds_localities_encode(out, endpoints, count);
     if (count == 0) {
-        assignment_add_failure(instances, out);
+        assignment_add_failure(instances, out->body);
+        xds_localities_vacate(out, 0, 1);
     }
-    assignment_add_vacancies(departures, endpoints, sample, n_priorities, vacancies);
     free(endpoints);
-    return (unsigned)sample;
+    return n_written;
 }

@@ -31,6 +31,7 @@ enum xds_target_state {
 struct xds_client_target {
     struct list link;
     struct slice name;
+    struct slice service; /* a part of the name */
     _Atomic enum xds_target_state state;
     atomic_uint n_endpoints; /* in the last assignment that was sent */
 };

@@ -33,6 +33,12 @@ void xds_context_keep_cached(const struct xds_context *context,
     }
 }
 
+const char *xds_context_denial(const struct xds_context *context, struct slice service)
+{
+    struct reg_cache_port *cache = context->server->client->cache;
+    return cache->denial(cache, reg_watch_key(REG_W_SERVICE, service));
+}
+
 static void fetch_request_free(struct xds_fetch_request *request)
 {
     explicit_bzero(request->name, request->port_request.name.len); /* it can be a secret */

@@ -50,6 +50,8 @@ bool xds_context_is_disconnected(const struct xds_context *context);
 void xds_context_keep_cached(const struct xds_context *context,
                              enum reg_watch_kind kind,
                              struct slice name);
+/* On a client agent, returns why a fetch of @service has failed with E_DENIED. */
+const char *xds_context_denial(const struct xds_context *context, struct slice service);
 
 /* A request for a name that a client agent has not cached. Its owner embeds and zeroes it. */
 struct xds_fetch {

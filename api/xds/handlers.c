@@ -3,7 +3,6 @@
 #include "api/xds/handlers.h"
 
 #include "api/xds/clients.h"
-#include "api/xds/target.h"
 #include "base/clock.h"
 #include "base/net/ip.h"
 #include "base/text/json_emit.h"
@@ -117,7 +116,7 @@ static bool client_list_matches(const struct client_list *list, const struct xds
     bool matches = list->service.len == 0;
     for (struct list *link = client->targets.next; link != &client->targets && !matches;
          link = link->next) {
-        const struct slice service = xds_target_parse(target_of(link)->name).service;
+        const struct slice service = target_of(link)->service;
         matches = slice_ieq(service, list->service) && client_list_may_read(list, service);
     }
     return matches;
@@ -133,7 +132,7 @@ static bool client_list_put_targets(struct client_list *list, const struct xds_c
     json_arr_member(&list->json, "Targets");
     for (struct list *link = client->targets.next; link != &client->targets; link = link->next) {
         const struct xds_client_target *target = target_of(link);
-        const struct slice service = xds_target_parse(target->name).service;
+        const struct slice service = target->service;
         if (!client_list_may_read(list, service)) {
             is_complete = false;
         } else if (list->service.len == 0 || slice_ieq(service, list->service)) {

@@ -4,6 +4,7 @@
 
 #include <assert.h>
 
+#include "api/xds/target.h"
 #include "base/protobuf.h"
 
 enum {
@@ -29,6 +30,18 @@ enum {
     ROUTE_ROUTE = 2,
     MATCH_PREFIX = 1,
     ACTION_CLUSTER = 1,
+    ACTION_WEIGHTED_CLUSTERS = 3,
+    ACTION_RETRY_POLICY = 9,
+    ACTION_MAX_STREAM_DURATION = 36,
+    WEIGHTED_CLUSTERS = 1,
+    WEIGHTED_TOTAL_WEIGHT = 3,
+    SHARE_NAME = 1,
+    SHARE_WEIGHT = 2,
+    RETRY_RETRY_ON = 1,
+    RETRY_NUM_RETRIES = 2,
+    LIMIT_MAX_STREAM_DURATION = 1,
+    DURATION_SECONDS = 1,
+    DURATION_NANOS = 2,
 
     CLUSTER_TYPE = 2,
     CLUSTER_EDS_CLUSTER_CONFIG = 3,
@@ -100,23 +113,91 @@ static void resources_add_text(struct buf *out, unsigned field, unsigned inner, 
     protobuf_add_bytes(out, inner, text);
 }
 
-/* ---- the resources that depend only on the name ---- */
+/* ---- listeners, routes and clusters ---- */
 
-static void resources_write_routes(struct buf *out, struct slice name)
+static void resources_add_cluster_name(struct buf *out,
+                                       unsigned field,
+                                       struct slice name,
+                                       unsigned cluster)
 {
+    const size_t text = protobuf_begin(out, field);
+    xds_target_add_cluster_name(out, name, cluster);
+    protobuf_end(out, text);
+}
+
+static void resources_add_policy(struct buf *out, const struct call_policy *policy)
+{
+    if (policy->retries > 0 && policy->retry_on != 0) {
+        const size_t retry = protobuf_begin(out, ACTION_RETRY_POLICY);
+        const size_t statuses = protobuf_begin(out, RETRY_RETRY_ON);
+        call_policy_add_statuses(out, policy->retry_on);
+        protobuf_end(out, statuses);
+        resources_add_number(out, RETRY_NUM_RETRIES, WRAPPER_VALUE, policy->retries);
+        protobuf_end(out, retry);
+    }
+    if (policy->timeout_ms > 0) {
+        const size_t limit = protobuf_begin(out, ACTION_MAX_STREAM_DURATION);
+        const size_t duration = protobuf_begin(out, LIMIT_MAX_STREAM_DURATION);
+        protobuf_add_uint(out, DURATION_SECONDS, policy->timeout_ms / 1000);
+        protobuf_add_uint(out, DURATION_NANOS, policy->timeout_ms % 1000 * UINT64_C(1000000));
+        protobuf_end(out, duration);
+        protobuf_end(out, limit);
+    }
+}
+
+/* Adds a route for all calls. Without a second weight, it leads to @cluster. */
+static void resources_add_route(struct buf *out,
+                                struct slice name,
+                                const struct xds_route *route,
+                                unsigned cluster)
+{
+    const size_t entry = protobuf_begin(out, HOST_ROUTES);
+    resources_add_text(out, ROUTE_MATCH, MATCH_PREFIX, SLICE_LIT(""));
+    const size_t action = protobuf_begin(out, ROUTE_ROUTE);
+    if (route->weights[1] == 0) {
+        resources_add_cluster_name(out, ACTION_CLUSTER, name, cluster);
+    } else {
+        const size_t weighted = protobuf_begin(out, ACTION_WEIGHTED_CLUSTERS);
+        uint64_t total = 0; /* older clients, such as C-core 1.51, require it */
+        for (unsigned i = 0; i < SPLIT_GROUPS_MAX && route->weights[i] > 0; i++) {
+            const size_t share = protobuf_begin(out, WEIGHTED_CLUSTERS);
+            resources_add_cluster_name(out, SHARE_NAME, name, i);
+            resources_add_number(out, SHARE_WEIGHT, WRAPPER_VALUE, route->weights[i]);
+            protobuf_end(out, share);
+            total += route->weights[i];
+        }
+        resources_add_number(out, WEIGHTED_TOTAL_WEIGHT, WRAPPER_VALUE, total);
+        protobuf_end(out, weighted);
+    }
+    resources_add_policy(out, &route->policy);
+    protobuf_end(out, action);
+    protobuf_end(out, entry);
+}
+
+static void resources_write_routes(struct buf *out,
+                                   struct slice name,
+                                   const struct xds_route *route,
+                                   unsigned n_retained)
+{
+    static const struct xds_route unreachable; /* the first route matches every call */
     protobuf_add_bytes(out, RESOURCE_NAME, name);
     const size_t host = protobuf_begin(out, ROUTES_VIRTUAL_HOSTS);
     protobuf_add_bytes(out, RESOURCE_NAME, SLICE_LIT("all"));
     protobuf_add_bytes(out, HOST_DOMAINS, SLICE_LIT("*"));
-    const size_t route = protobuf_begin(out, HOST_ROUTES);
-    resources_add_text(out, ROUTE_MATCH, MATCH_PREFIX, SLICE_LIT(""));
-    resources_add_text(out, ROUTE_ROUTE, ACTION_CLUSTER, name);
-    protobuf_end(out, route);
+    resources_add_route(out, name, route, 0);
+    for (unsigned i = 1; i < n_retained; i++) {
+        if (route->weights[i] == 0) {
+            resources_add_route(out, name, &unreachable, i);
+        }
+    }
     protobuf_end(out, host);
 }
 
 /* The routes are inside the listener, which saves a round trip. */
-static void resources_write_listener(struct buf *out, struct slice name)
+static void resources_write_listener(struct buf *out,
+                                     struct slice name,
+                                     const struct xds_route *route,
+                                     unsigned n_retained)
 {
     protobuf_add_bytes(out, RESOURCE_NAME, name);
     const size_t listener = protobuf_begin(out, LISTENER_API_LISTENER);
@@ -124,7 +205,7 @@ static void resources_write_listener(struct buf *out, struct slice name)
     protobuf_add_bytes(out, ANY_TYPE_URL, slice_str(manager_url));
     const size_t manager = protobuf_begin(out, ANY_VALUE);
     const size_t routes = protobuf_begin(out, MANAGER_ROUTE_CONFIG);
-    resources_write_routes(out, name);
+    resources_write_routes(out, name, route, n_retained);
     protobuf_end(out, routes);
     const size_t filter = protobuf_begin(out, MANAGER_HTTP_FILTERS);
     protobuf_add_bytes(out, RESOURCE_NAME, SLICE_LIT("router"));
@@ -163,17 +244,23 @@ void xds_response_begin(struct buf *out, enum xds_type type, uint64_t nonce)
     }
 }
 
-void xds_response_add(struct buf *out, enum xds_type type, struct slice name)
+void xds_response_add(struct buf *out,
+                      enum xds_type type,
+                      struct slice name,
+                      const struct xds_route *route,
+                      unsigned n_retained)
 {
-    static void (*const writers[XDS_ASSIGNMENT])(struct buf *, struct slice) = {
-        [XDS_LISTENER] = resources_write_listener,
-        [XDS_ROUTES] = resources_write_routes,
-        [XDS_CLUSTER] = resources_write_cluster};
     assert(type < XDS_ASSIGNMENT);
     const size_t any = protobuf_begin(out, RESPONSE_RESOURCES);
     protobuf_add_bytes(out, ANY_TYPE_URL, slice_str(type_urls[type]));
     const size_t value = protobuf_begin(out, ANY_VALUE);
-    writers[type](out, name);
+    if (type == XDS_LISTENER) {
+        resources_write_listener(out, name, route, n_retained);
+    } else if (type == XDS_ROUTES) {
+        resources_write_routes(out, name, route, n_retained);
+    } else {
+        resources_write_cluster(out, name);
+    }
     protobuf_end(out, value);
     protobuf_end(out, any);
 }
@@ -192,31 +279,23 @@ void xds_response_add_assignment(struct buf *out, struct slice name, size_t body
 
 /* ---- the body of an assignment ---- */
 
-/* A client reconnects to an instance whose locality changes, so its zone is not in the name. The
- * priority is, because C-core recognizes a priority by the names of its localities. */
-static void resources_add_locality(struct buf *out, struct ip ip, uint16_t port, unsigned priority)
+/* The priority is in the name, because clients recognize a priority by its localities. */
+size_t xds_body_begin_locality(struct buf *out, unsigned priority, unsigned number, uint32_t weight)
 {
-    char host[IP_TEXT_SIZE];
-    (void)ip_format(ip, host);
+    const size_t endpoints = protobuf_begin(out, ASSIGNMENT_ENDPOINTS);
     const size_t locality = protobuf_begin(out, ENDPOINTS_LOCALITY);
     const size_t sub_zone = protobuf_begin(out, LOCALITY_SUB_ZONE);
-    buf_add_str(out, host);
-    buf_add_char(out, ':');
-    buf_add_u64(out, port);
-    if (priority > 0) {
-        buf_add_char(out, '/');
-        buf_add_u64(out, priority);
-    }
+    buf_printf(out, "%u/%u", priority, number);
     protobuf_end(out, sub_zone);
     protobuf_end(out, locality);
+    resources_add_number(out, ENDPOINTS_LOAD_BALANCING_WEIGHT, WRAPPER_VALUE, weight);
+    if (priority > 0) {
+        protobuf_add_uint(out, ENDPOINTS_PRIORITY, priority);
+    }
+    return endpoints;
 }
 
-/* Adds the fields that follow the name of a locality. */
-static void resources_add_endpoint(struct buf *out,
-                                   struct ip ip,
-                                   uint16_t port,
-                                   uint32_t weight,
-                                   unsigned priority)
+void xds_body_add_endpoint(struct buf *out, struct ip ip, uint16_t port)
 {
     char host[IP_TEXT_SIZE];
     (void)ip_format(ip, host);
@@ -230,45 +309,35 @@ static void resources_add_endpoint(struct buf *out,
     protobuf_end(out, address);
     protobuf_end(out, endpoint);
     protobuf_end(out, lb_endpoint);
-
-    resources_add_number(out, ENDPOINTS_LOAD_BALANCING_WEIGHT, WRAPPER_VALUE, weight);
-    if (priority > 0) {
-        protobuf_add_uint(out, ENDPOINTS_PRIORITY, priority);
-    }
 }
 
-void xds_body_add_endpoint(struct buf *out,
-                           struct ip ip,
-                           uint16_t port,
-                           uint32_t weight,
-                           unsigned priority)
+void xds_body_end_locality(struct buf *out, size_t start)
 {
-    const size_t endpoints = protobuf_begin(out, ASSIGNMENT_ENDPOINTS);
-    resources_add_locality(out, ip, port, priority);
-    resources_add_endpoint(out, ip, port, weight, priority);
-    protobuf_end(out, endpoints);
+    protobuf_end(out, start);
 }
 
-void xds_body_add_vacancy(struct buf *out,
-                          const struct xds_address *address,
-                          unsigned priority,
-                          unsigned number)
+/* Nothing can listen on port 0. */
+static void resources_add_placeholder(struct buf *out,
+                                      unsigned priority,
+                                      unsigned number,
+                                      struct ip ip)
 {
-    assert(number < XDS_VACANCIES_MAX);
+    const size_t start = xds_body_begin_locality(out, priority, number, 1);
+    xds_body_add_endpoint(out, ip, 0);
+    xds_body_end_locality(out, start);
+}
+
+void xds_body_add_vacancy(struct buf *out, unsigned priority, unsigned number)
+{
     /* Clients reject a repeated address, and a failure has 127.0.0.1. */
-    const uint32_t host = (uint32_t)address->hash * XDS_VACANCIES_MAX + number;
     const struct ip loopback = {
-        {127, (uint8_t)(host >> 16 | 128), (uint8_t)(host >> 8), (uint8_t)host}, IPV4_LEN};
-    const size_t endpoints = protobuf_begin(out, ASSIGNMENT_ENDPOINTS);
-    resources_add_locality(out, address->ip, address->port, priority);
-    resources_add_endpoint(out, loopback, 0, 1, priority);
-    protobuf_end(out, endpoints);
+        {127, (uint8_t)(128 + priority), (uint8_t)(number >> 8), (uint8_t)number}, IPV4_LEN};
+    resources_add_placeholder(out, priority, number, loopback);
 }
 
 void xds_body_add_failure(struct buf *out, struct slice reason)
 {
-    const struct ip loopback = {{127, 0, 0, 1}, IPV4_LEN};
-    xds_body_add_endpoint(out, loopback, 0, 1, 0); /* nothing can listen on port 0 */
+    resources_add_placeholder(out, 0, 0, (struct ip){{127, 0, 0, 1}, IPV4_LEN});
     const size_t policy = protobuf_begin(out, ASSIGNMENT_POLICY);
     const size_t drop = protobuf_begin(out, POLICY_DROP_OVERLOADS);
     protobuf_add_bytes(out, DROP_CATEGORY, reason);

@@ -1,4 +1,4 @@
-/* The key of a source is its listener, its view of the ACLs and the three parts of its target, in
+/* The key of a source is its listener, its view of the ACLs and the four parts of its target, in
  * lower case. All tokens that can see every instance have the view 0.
  *
  * A changed source waits in the queue that the hash of its service selects, and the queues take
@@ -35,11 +35,9 @@ struct xds_source {
     struct xds_change_queue *queue;
     struct list in_changed;
     struct xds_fetch fetch;
-    bool has_fetched; /* since the last tick */
-    int error;        /* E_CONN, E_DENIED, E_UNSUPPORTED, or another error that may pass */
-    struct xds_departures departures;
-    /* The history has the departures that preceded the source. It is read at most once. */
-    enum { HISTORY_UNNEEDED, HISTORY_NEEDED, HISTORY_READ } history;
+    bool has_fetched;      /* since the last tick */
+    int error;             /* E_CONN, E_DENIED, E_UNSUPPORTED, or another error that may pass */
+    unsigned n_localities; /* the most that a priority has had */
 
     /* The last reading. */
     uint64_t n_readings;
@@ -135,8 +133,9 @@ static bool source_encode(struct xds_source *source,
     }
     struct buf *body = &assignment.shared->body;
     const struct slice zone = assignment.zone_key != NO_ZONE ? watcher->zone : slice_of(NULL, 0);
-    assignment.n_endpoints =
-        xds_instances_encode(instances, &source->departures, zone, body, &assignment.vacancies);
+    struct xds_localities out = {body, &assignment.vacancies, source->n_localities};
+    assignment.n_endpoints = xds_instances_encode(instances, zone, &out, &assignment.route);
+    source->n_localities = out.n_used;
     buf_shrink(body);
     buf_shrink(&assignment.vacancies);
     assignment.hash = hash64(source->context->seed, buf_slice(body));
@@ -161,10 +160,8 @@ static enum grpc_status source_explain(const struct xds_source *source, struct b
         buf_printf(cause, "This agent has not cached the service \"%.*s\", and has no server: %s",
                    SLICE_ARGS(service), why.text);
     } else if (source->error == E_DENIED) {
-        buf_printf(cause,
-                   "This agent cannot cache the service \"%.*s\". Its acl.tokens.agent needs "
-                   "service:read for it, and node:read for all nodes",
-                   SLICE_ARGS(service));
+        buf_printf(cause, "This agent cannot cache the service \"%.*s\": %s", SLICE_ARGS(service),
+                   xds_context_denial(source->context, service));
     } else if (source->error == E_UNSUPPORTED) {
         buf_add_str(cause,
                     "The ACL settings of this agent allow more than those of the servers. Remove "
@@ -240,14 +237,6 @@ static int source_read_instances(struct xds_source *source)
     struct xds_instances instances;
     (void)reg_read_as(context->reader, source->who != NULL ? source->who->acl : NULL);
     bool has_memory = xds_instances_read(&instances, context->reader, source->target);
-    if (has_memory && source->history == HISTORY_NEEDED) {
-        has_memory = xds_instances_read_history(&instances, context->reader);
-        source->history = HISTORY_READ;
-    }
-    context->assignment_bytes -= xds_departures_size(&source->departures);
-    has_memory = has_memory &&
-                 xds_instances_note_departures(&instances, &source->departures, context->n_ticks);
-    context->assignment_bytes += xds_departures_size(&source->departures);
     for (size_t i = 0; instances.is_zone_aware && i < instances.list.len; i++) {
         const uint64_t key = source_zone_key(context, instances.list.items[i].member.zone);
         (void)hash_map_put(&source->zones, key, 0); /* a missing zone is only not preferred */
@@ -399,6 +388,7 @@ static struct xds_source *source_new(struct xds_context *context, struct xds_tar
     source->target.tag = source_copy_part(&text, target.tag);
     source->target.service = source_copy_part(&text, target.service);
     source->target.port = source_copy_part(&text, target.port);
+    source->target.cluster = target.cluster;
     source->queue =
         &context->queues[hash64(context->seed, source->target.service) % XDS_CHANGE_QUEUES];
     source->sub.touched = source_on_change;
@@ -429,7 +419,7 @@ static int source_open(struct xds_source **out,
         const struct xds_target *known = &(*out)->target;
         if ((*out)->view == view && (*out)->listener == listener &&
             slice_ieq(known->service, target.service) && slice_ieq(known->tag, target.tag) &&
-            slice_ieq(known->port, target.port)) {
+            slice_ieq(known->port, target.port) && known->cluster == target.cluster) {
             return 0;
         }
     }
@@ -460,10 +450,7 @@ int xds_watcher_start(struct xds_watcher *watcher,
     watcher->source = source;
     watcher->zone_key = source_zone_key(context, watcher->zone);
     list_push(&source->watchers, &watcher->link);
-    if (watcher->may_hold_departed && source->history == HISTORY_UNNEEDED) {
-        source->history = HISTORY_NEEDED;
-    }
-    if (source_find_for(source, watcher) == NULL || source->history == HISTORY_NEEDED) {
+    if (source_find_for(source, watcher) == NULL) {
         source_mark_changed(source);
     }
     watcher->first_reading = source->n_readings + (list_empty(&source->in_changed) ? 0 : 1);
@@ -490,8 +477,6 @@ void xds_watcher_stop(struct xds_watcher *watcher)
     source_clear(source);
     vector_fini(&source->assignments);
     hash_map_fini(&source->zones);
-    source->context->assignment_bytes -= xds_departures_size(&source->departures);
-    xds_departures_fini(&source->departures);
     if (source->omission.len > 0) {
         atomic_fetch_sub(source_omission_counter(source), 1);
     }

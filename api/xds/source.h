@@ -9,6 +9,7 @@
 
 #include "api/http/grpc.h"
 #include "api/xds/context.h"
+#include "api/xds/resources.h"
 #include "api/xds/target.h"
 
 enum {
@@ -21,6 +22,7 @@ struct xds_assignment {
     struct answer *shared; /* its body is that of the assignment (resources.h) */
     uint64_t hash;         /* of that body */
     struct buf vacancies;  /* further localities, for clients that retain omitted ones */
+    struct xds_route route;
     unsigned n_endpoints;
     bool is_hidden;    /* it is empty, because the token can see none of the service's instances */
     bool is_filtered;  /* it is empty, and the token cannot see some of the service's instances */
@@ -28,12 +30,11 @@ struct xds_assignment {
 };
 
 struct xds_watcher {
-    /* The owner sets these four fields. The function reports that the assignment or the error may
+    /* The owner sets these three fields. The function reports that the assignment or the error may
      * have changed. It must not add or remove watchers. */
     void (*changed)(struct xds_watcher *watcher);
-    struct slice zone;      /* of the caller; borrowed */
-    const void *listener;   /* grpc_call_listener() */
-    bool may_hold_departed; /* its client may have kept addresses from an earlier stream */
+    struct slice zone;    /* of the caller; borrowed */
+    const void *listener; /* grpc_call_listener() */
     /* Private. */
     struct xds_source *source; /* NULL: it watches nothing */
     struct list link;

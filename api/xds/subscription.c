@@ -11,7 +11,8 @@
 
 enum {
     BATCH_SIZE = 256 * 1024, /* a response of this size gets no further assignment */
-    COPY_MAX = 4 * 1024      /* a larger body is shared, and ends its response */
+    COPY_MAX = 4 * 1024,     /* a larger body is shared, and ends its response */
+    ROUTE_TYPES = 1U << XDS_LISTENER | 1U << XDS_ROUTES
 };
 
 struct subscription {
@@ -24,6 +25,8 @@ struct subscription {
     struct list in_outdated;
     bool is_sent; /* the client has an assignment from this stream, with @sent_hash */
     uint64_t sent_hash;
+    struct xds_route route; /* of the last assignment that the source has had */
+    unsigned n_retained;    /* the most clusters of a route, if the client retains omitted ones */
     char name[];
 };
 
@@ -36,9 +39,15 @@ static struct subscription *subscription_of(struct list *link)
     return container_of(link, struct subscription, listed.link);
 }
 
+static struct xds_target subscription_target(const struct subscription *subscription)
+{
+    const char *datacenter = subscription->all->context->server->datacenter;
+    return xds_target_parse(subscription->listed.name, slice_str(datacenter));
+}
+
 static struct slice subscription_service(const struct subscription *subscription)
 {
-    return xds_target_parse(subscription->listed.name).service;
+    return subscription->listed.service;
 }
 
 static bool subscription_is_denied(const struct subscription *subscription)
@@ -88,6 +97,23 @@ static bool subscription_is_outdated(const struct subscription *subscription)
             subscription_body_hash(subscription, assignment) != subscription->sent_hash);
 }
 
+/* Adopts the route of the current assignment. Returns true if the client needs it. */
+static bool subscription_update_route(struct subscription *subscription)
+{
+    const struct xds_assignment *assignment = xds_watcher_assignment(&subscription->watcher);
+    if (assignment == NULL ||
+        memcmp(&assignment->route, &subscription->route, sizeof subscription->route) == 0) {
+        return false;
+    }
+    subscription->route = assignment->route;
+    while (subscription->all->retains_localities && subscription->n_retained < SPLIT_GROUPS_MAX &&
+           subscription->route.weights[subscription->n_retained] > 0) {
+        subscription->n_retained++;
+    }
+    subscription->all->outdated_types |= subscription->types & ROUTE_TYPES;
+    return (subscription->types & ROUTE_TYPES) != 0;
+}
+
 /* Keeps @subscription in the list of outdated ones exactly while it is outdated. */
 static void subscription_review(struct subscription *subscription)
 {
@@ -102,8 +128,8 @@ static void subscription_on_change(struct xds_watcher *watcher)
 {
     struct subscription *subscription = container_of(watcher, struct subscription, watcher);
     subscription_review(subscription);
-    if (!subscription->is_sent || !list_empty(&subscription->in_outdated) ||
-        xds_watcher_assignment(watcher) == NULL) {
+    if (subscription_update_route(subscription) || !subscription->is_sent ||
+        !list_empty(&subscription->in_outdated) || xds_watcher_assignment(watcher) == NULL) {
         subscription->all->changed(subscription->all);
     }
 }
@@ -116,7 +142,8 @@ static void subscription_count_lookup(const struct subscription *subscription)
     const struct slice service = subscription_service(subscription);
     const struct acl_who *who = all->access->who;
     const bool has_token = all->access->has_own_token && who != NULL && !who->anonymous;
-    if (subscription_is_denied(subscription) || service.len == 0) {
+    if (subscription_is_denied(subscription) || service.len == 0 ||
+        subscription_target(subscription).cluster > 0) {
         return;
     }
     demand_count(all->context->reader,
@@ -133,12 +160,11 @@ static void subscription_count_lookup(const struct subscription *subscription)
 static int subscription_watch(struct subscription *subscription, struct errmsg *e)
 {
     struct xds_subscriptions *all = subscription->all;
-    const struct xds_target target = xds_target_parse(subscription->listed.name);
+    const struct xds_target target = subscription_target(subscription);
     int rc = 0;
     subscription->watcher.changed = subscription_on_change;
     subscription->watcher.zone = all->zone;
     subscription->watcher.listener = all->listener;
-    subscription->watcher.may_hold_departed = all->is_resumed && all->retains_localities;
     if (xds_access_allows(all->access->who, target.service, NULL)) {
         rc = xds_watcher_start(&subscription->watcher, all->context, target, all->access->who);
     } else {
@@ -147,6 +173,7 @@ static int subscription_watch(struct subscription *subscription, struct errmsg *
     if (rc != 0) {
         return err_set(e, rc, "This agent has no memory for further xDS targets; use another");
     }
+    (void)subscription_update_route(subscription); /* the stream is about to send */
     subscription_review(subscription);
     return 0;
 }
@@ -181,6 +208,7 @@ static int subscription_add(struct subscription **out,
     memcpy(subscription->name, name.p, name.len);
     subscription->listed.name = slice_of(subscription->name, name.len);
     subscription->all = all;
+    subscription->listed.service = subscription_target(subscription).service;
     list_init(&subscription->in_outdated);
     const int rc = xds_client_add_target(all->client, &subscription->listed, e);
     if (rc != 0) {
@@ -371,10 +399,26 @@ void xds_subscriptions_count_lookups(const struct xds_subscriptions *all)
 
 /* ---- responses ---- */
 
+/* Returns true if a source is about to supply a route. The first calls must not precede it. */
+static bool subscriptions_await_route(const struct xds_subscriptions *all, enum xds_type type)
+{
+    EACH_TARGET(link, all) {
+        const struct subscription *subscription = subscription_of(link);
+        const struct xds_watcher *watcher = &subscription->watcher;
+        if ((subscription->types & ROUTE_TYPES & 1U << type) != 0 && watcher->source != NULL &&
+            xds_watcher_assignment(watcher) == NULL && !xds_watcher_has_failed(watcher)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool xds_subscriptions_are_outdated(const struct xds_subscriptions *all, enum xds_type type)
 {
-    return type == XDS_ASSIGNMENT ? !list_empty(&all->outdated)
-                                  : (all->outdated_types & 1U << type) != 0;
+    if (type == XDS_ASSIGNMENT) {
+        return !list_empty(&all->outdated);
+    }
+    return (all->outdated_types & 1U << type) != 0 && !subscriptions_await_route(all, type);
 }
 
 static void subscription_encode_failure(const struct subscription *subscription,
@@ -449,8 +493,9 @@ struct answer *xds_subscriptions_encode(struct xds_subscriptions *all,
     if (type != XDS_ASSIGNMENT) {
         all->outdated_types &= ~(1U << type);
         EACH_TARGET(link, all) {
-            if ((subscription_of(link)->types & 1U << type) != 0) {
-                xds_response_add(out, type, subscription_of(link)->listed.name);
+            const struct subscription *each = subscription_of(link);
+            if ((each->types & 1U << type) != 0) {
+                xds_response_add(out, type, each->listed.name, &each->route, each->n_retained);
             }
         }
         return NULL;

@@ -1,7 +1,7 @@
 /* The targets that one stream requests, and the resources that it still lacks.
  *
  * The four resources of a target have the same name, so a target has one subscription. It lasts as
- * long as the client wants any of them. */
+ * long as the client wants any of them. Each further cluster of a split has its own. */
 #ifndef API_XDS_SUBSCRIPTION_H_
 #define API_XDS_SUBSCRIPTION_H_
 
@@ -20,7 +20,7 @@ struct xds_subscriptions {
     void (*changed)(struct xds_subscriptions *all);
     /* The client may have instances from an earlier stream, which a denial must not remove. */
     bool is_resumed;
-    /* The client keeps connecting to the address of an omitted locality, so it gets vacancies. */
+    /* The client keeps connecting to the addresses of an omitted locality or cluster. */
     bool retains_localities;
     /* An encoded assignment was empty because of the token. The owner resets this field. */
     bool has_new_denial;

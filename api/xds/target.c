@@ -1,6 +1,9 @@
 /* Node's client is the only one that sends the query of a target's URL. */
 #include "api/xds/target.h"
 
+/* It is a query, so an agent that does not know it serves the whole target under that name. */
+#define CLUSTER_SUFFIX "?split="
+
 /* Returns the part of @text before its last @separator, and stores the rest in @after. Without a
  * separator, it returns @text. */
 static struct slice target_split_last(struct slice text, char separator, struct slice *after)
@@ -15,19 +18,43 @@ static struct slice target_split_last(struct slice text, char separator, struct 
 }
 
 /* Returns @name without the suffix of a service's DNS name. */
-static struct slice target_strip_domain(struct slice name)
+static struct slice target_strip_domain(struct slice name, struct slice datacenter)
 {
-    const bool has_final_dot = name.len > 0 && name.p[name.len - 1] == '.';
-    const struct slice suffix = slice_str(has_final_dot ? ".service.consul." : ".service.consul");
-    if (name.len > suffix.len && slice_ieq(slice_from(name, name.len - suffix.len), suffix)) {
-        name.len -= suffix.len;
+    struct slice rest = name;
+    struct slice label = {NULL, 0};
+    rest.len -= name.len > 0 && name.p[name.len - 1] == '.' ? 1 : 0;
+    rest = target_split_last(rest, '.', &label);
+    if (!slice_ieq(label, SLICE_LIT("consul"))) {
+        return name;
     }
-    return name;
+    rest = target_split_last(rest, '.', &label);
+    if (slice_ieq(label, datacenter) && !slice_ieq(label, SLICE_LIT("service"))) {
+        rest = target_split_last(rest, '.', &label);
+    }
+    return slice_ieq(label, SLICE_LIT("service")) && rest.len > 0 ? rest : name;
 }
 
-struct xds_target xds_target_parse(struct slice name)
+static unsigned target_cluster(struct slice name)
 {
-    struct xds_target target = {.port = {NULL, 0}};
+    const struct slice suffix = SLICE_LIT(CLUSTER_SUFFIX);
+    if (name.len <= suffix.len ||
+        !slice_starts(slice_from(name, name.len - suffix.len - 1), suffix)) {
+        return 0;
+    }
+    return (unsigned)slice_to_u64_or(slice_from(name, name.len - 1), UINT8_MAX, 0);
+}
+
+void xds_target_add_cluster_name(struct buf *out, struct slice name, unsigned cluster)
+{
+    buf_add_slice(out, name);
+    if (cluster > 0) {
+        buf_printf(out, CLUSTER_SUFFIX "%u", cluster);
+    }
+}
+
+struct xds_target xds_target_parse(struct slice name, struct slice datacenter)
+{
+    struct xds_target target = {.cluster = target_cluster(name)};
     const char *query = name.len > 0 ? memchr(name.p, '?', name.len) : NULL;
     if (query != NULL) {
         name.len = (size_t)(query - name.p);
@@ -42,7 +69,7 @@ struct xds_target xds_target_parse(struct slice name)
     } else if (slice_starts(name, SLICE_LIT("_."))) {
         target.service = slice_from(name, 2);
     } else {
-        name = target_strip_domain(name);
+        name = target_strip_domain(name, datacenter);
         target.service = name;
         const struct slice before = target_split_last(name, '.', &target.service);
         target.tag = slice_of(before.p, before.len < name.len ? before.len : 0);

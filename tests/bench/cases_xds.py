@@ -6,11 +6,13 @@ replace the numbers of streams and changes.
 
 from __future__ import annotations
 
+import importlib.util
 import json
 import os
 import shutil
 import statistics
 import subprocess
+import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -23,12 +25,16 @@ from tests.bench.cases import case, instances, registration
 from tests.bench.cases_blocking import settled_rss
 from tests.bench.kit import Bench, Row, Tool, Wrong, build_go_program, cpu_s
 from tests.bench.rounds import alternate, sampled
+from tests.interop.grpc.caller import Caller
+from tests.interop.grpc.clients import DEBIAN
+from tests.interop.grpc.services import backend_command, bootstrap_for
 from tests.support.harness import TIMEOUT_S, Server, client_options, free_ports, until
 from tests.support.xds_client import decode_assignment, with_xds
 
 PEER = "go-control-plane"
 PAUSE_S = 0.3  # after a change, so that its CPU time includes all acknowledgements
 CONNECT_ROUNDS = 5
+IDLE_CPU_S = 0.02  # of a caller in one second
 
 
 @dataclass
@@ -181,3 +187,45 @@ def large_service(bench: Bench, name: str, _target: str) -> list[Row]:
 @case("xds-agent", "≤ 250 ms")
 def client_agent(bench: Bench, name: str, _target: str) -> list[Row]:
     return compare(bench, name, n_streams=5000, n_instances=10, at_agent=True)
+
+
+def caller_cpu_s(client: str, bootstrap: object, target: str) -> float:
+    """Return the CPU time of a new channel, from its first call until it is idle."""
+    with tempfile.TemporaryDirectory() as directory:
+        caller = Caller(client, bootstrap, Path(directory, "caller.log"))
+        try:
+            start_s = last_s = cpu_s(caller.process.pid)
+            if not (result := caller.call(target, wait_for_ready=True)).backend:
+                raise Wrong(f"the first call failed: {result.text}")
+            while (now_s := cpu_s(caller.process.pid)) - last_s > IDLE_CPU_S:
+                last_s = now_s
+                time.sleep(1)
+            return now_s - start_s
+        finally:
+            caller.stop()
+
+
+@case("xds-caller", "")
+def caller_cost(bench: Bench, name: str, _target: str) -> list[Row]:
+    if not importlib.util.find_spec("grpc"):
+        return [Row(name, "", figure="needs python3-grpcio")]
+    count = int(os.environ.get("BENCH_INSTANCES", 100 if bench.quick else 2000))
+    hosts = [f"127.1.{n // 250}.{n % 250 + 1}" for n in range(count)]
+    (port,) = free_ports(1)
+    with ExitStack() as stack:
+        server: Server = stack.enter_context(bench.server(with_xds()))
+        command = backend_command(f"web=0.0.0.0:{port}")
+        backend = stack.enter_context(subprocess.Popen(command, stdout=subprocess.DEVNULL))
+        stack.callback(backend.kill)
+        for host in hosts:
+            instance = {"Service": "web", "ID": host, "Address": host, "Port": port}
+            server.put("/v1/catalog/register", {"Node": "n", "Address": "::1", "Service": instance})
+        bootstrap = bootstrap_for(server)
+        client = os.environ.get("BENCH_CLIENT", DEBIAN)
+        xds_s = caller_cpu_s(client, bootstrap, "xds:///web")
+        rows = [sampled(f"{name}-cpu", [xds_s], "s", digits=3)]
+        if client in (DEBIAN, "python"):  # the others have no target for a list
+            target = "ipv4:" + ",".join(f"{host}:{port}" for host in hosts)
+            plain_s = caller_cpu_s(client, bootstrap, target)
+            rows.append(sampled(f"{name}-cpu-plain-list", [plain_s], "s", digits=3))
+        return rows

@@ -18,7 +18,7 @@ static void check_inside(struct slice part, struct slice whole)
 /* A name that is composed of the parts has the same parts. */
 static void check_target(struct slice name)
 {
-    const struct xds_target target = xds_target_parse(name);
+    const struct xds_target target = xds_target_parse(name, SLICE_LIT("dc1"));
     check_inside(target.tag, name);
     check_inside(target.service, name);
     check_inside(target.port, name);
@@ -29,7 +29,7 @@ static void check_target(struct slice name)
     buf_add_slice(&composed, target.service);
     buf_add_str(&composed, target.tag.len > 0 ? ".service.consul:" : ":");
     buf_add_slice(&composed, target.port);
-    const struct xds_target again = xds_target_parse(buf_slice(&composed));
+    const struct xds_target again = xds_target_parse(buf_slice(&composed), SLICE_LIT("dc1"));
     assert(slice_eq(again.tag, target.tag));
     assert(slice_eq(again.service, target.service));
     assert(slice_eq(again.port, target.port));

@@ -84,8 +84,8 @@ class Assignment:
 
     priorities: list = field(default_factory=list)
     failure: str = ""
-    vacant: set = field(default_factory=set)  # the names of the localities of departed addresses
-    placeholders: set = field(default_factory=set, compare=False)  # the addresses of the vacancies
+    vacant: set = field(default_factory=set)  # the names of the localities without instances
+    localities: int = field(default=0, compare=False)  # the number of those with instances
 
     @property
     def serving(self):
@@ -96,39 +96,81 @@ class Assignment:
         return sorted(port for _, port in self.serving)
 
 
-def is_vacant(entry):
-    target = dig(entry, 2, 1, 1, 1)
-    is_loopback = dig(target, 2).startswith(b"127.") and dig(target, 2) != b"127.0.0.1"
-    return is_loopback and (dig(target, 3), dig(entry, 3, 1)) == (0, 1)
+def addresses_of(locality):
+    targets = [dig(endpoint, 1, 1, 1) for endpoint in decode(locality)[2]]
+    return [(dig(target, 2).decode(), dig(target, 3)) for target in targets]
+
+
+def is_vacant(locality):
+    host, port = addresses_of(locality)[0]
+    is_loopback = host.startswith("127.") and host != "127.0.0.1"
+    return is_loopback and (port, dig(locality, 3, 1)) == (0, 1)
 
 
 def decode_assignment(resource):
     """Decode a ClusterLoadAssignment, and fail if a real client would reject it."""
     fields = decode(resource)
-    assert len({dig(entry, 1) for entry in fields[2]}) == len(fields[2])
-    assert len({dig(entry, 2) for entry in fields[2]}) == len(fields[2])
+    addresses = [address for entry in fields[2] for address in addresses_of(entry)]
+    assert len({dig(entry, 1) for entry in fields[2]}) == len(fields[2]) > 0
+    assert len(set(addresses)) == len(addresses)
     entries = [entry for entry in fields[2] if not is_vacant(entry)]
     vacant = {dig(entry, 1, 3).decode() for entry in fields[2] if is_vacant(entry)}
-    placeholders = {dig(entry, 2, 1, 1, 1, 2) for entry in fields[2] if is_vacant(entry)}
     # No priority has only vacancies.
     assert {sum(decode(e)[5]) for e in fields[2]} == {sum(decode(e)[5]) for e in entries}
     if fields[4]:
         assert dig(fields[4][0], 2, 2, 1) == 100
-        failure = dig(fields[4][0], 2, 1).decode()
-        return Assignment(failure=failure, vacant=vacant, placeholders=placeholders)
+        return Assignment(failure=dig(fields[4][0], 2, 1).decode(), vacant=vacant)
     priorities = collections.defaultdict(dict)
     for entry in entries:
-        target = dig(entry, 2, 1, 1, 1)
-        host, port = dig(target, 2).decode(), dig(target, 3)
-        socket.inet_pton(socket.AF_INET6 if ":" in host else socket.AF_INET, host)
-        assert 0 < port < 65536
-        assert dig(entry, 3, 1) > 0
-        priorities[sum(decode(entry)[5])][host, port] = dig(entry, 3, 1)
-    assert len({address for tier in priorities.values() for address in tier}) == len(entries) > 0
+        members, weight = addresses_of(entry), dig(entry, 3, 1)
+        assert weight > 0
+        for host, port in members:
+            socket.inet_pton(socket.AF_INET6 if ":" in host else socket.AF_INET, host)
+            assert 0 < port < 65536
+        priorities[sum(decode(entry)[5])] |= dict.fromkeys(members, weight / len(members))
     assert sorted(priorities) == list(range(len(priorities)))
     assert all(sum(tier.values()) < 2**32 for tier in priorities.values())
     tiers = [priorities[number] for number in sorted(priorities)]
-    return Assignment(tiers, vacant=vacant, placeholders=placeholders)
+    return Assignment(tiers, vacant=vacant, localities=len(entries))
+
+
+@dataclass
+class Route:
+    weights: dict  # by the name of the cluster
+    unreachable: list  # the clusters of the further routes
+    timeout_ms: int = 0
+    retries: tuple = ()  # their number, and the statuses
+
+
+def decode_route(listener):
+    host = dig(listener, 19, 1, 2, 4, 2)
+    action, *others = (decode(dig(entry, 2)) for entry in decode(host)[3])
+    weights = {name.decode(): 1 for name in action[1]}
+    for weighted in action[3]:
+        weights |= {dig(each, 1).decode(): dig(each, 2, 1) for each in decode(weighted)[1]}
+        assert sum(weights.values()) == dig(weighted, 3, 1)
+    route = Route(weights, [other[1][0].decode() for other in others])
+    for limit in action[36]:
+        route.timeout_ms = dig(limit, 1, 1) * 1000 + dig(limit, 1, 2) // 10**6
+    for policy in action[9]:
+        route.retries = dig(policy, 2, 1), dig(policy, 1).decode()
+    return route
+
+
+def combine(route, assignments):
+    """Return the clusters of a route as one assignment, in which each instance has its share.
+
+    The instances that a cluster has only as a substitute for another cluster are left out.
+    """
+    clusters = [assignments[name] for name in route.weights]
+    if len(clusters) == 1:
+        return clusters[0]
+    tiers = [collections.Counter(), collections.Counter()]
+    for cluster, share in zip(clusters, route.weights.values(), strict=True):
+        for tier, weights in zip(tiers, cluster.priorities[:-1] or [cluster.serving], strict=False):
+            total = sum(weights.values())
+            tier.update({address: share * weight / total for address, weight in weights.items()})
+    return Assignment([dict(tier) for tier in tiers if tier])
 
 
 @dataclass
@@ -223,6 +265,8 @@ class XdsStream:
         self.connection, self.number, self.node = connection, number, node
         self.names, self.nonces, self.versions = {}, {}, {}  # by type
         self.assignments = {}  # the last one of each name
+        self.routes = {}  # likewise, from the listeners
+        self.followed = None  # the last state that follow() has seen
         self.input, self.end = bytearray(), None
         self.is_reading = True  # otherwise its window stays closed once it is used up
 
@@ -280,6 +324,8 @@ class XdsStream:
         self.nonces[type_url] = nonce
         if type_url == ASSIGNMENT:
             self.assignments |= {name: decode_assignment(r) for name, r in resources.items()}
+        if type_url == LISTENER:
+            self.routes = {name: decode_route(r) for name, r in resources.items()}
         if acknowledge:
             self.versions[type_url] = version
             self.request(type_url)
@@ -293,6 +339,27 @@ class XdsStream:
         while name not in self.assignments or not condition(self.assignments[name]):
             self.receive()
         return self.assignments[name]
+
+    def wait_route(self, name, condition=lambda _: True):
+        """Subscribe to the listener `name`, and return its first route that meets `condition`."""
+        if name not in self.names.get(LISTENER, ()):
+            self.request(LISTENER, [*self.names.get(LISTENER, ()), name])
+        while name not in self.routes or not condition(self.routes[name]):
+            self.receive()
+        return self.routes[name]
+
+    def follow(self, name, condition=lambda _: True):
+        """Like wait(), but for all clusters of the target's route. See combine()."""
+        while True:
+            route = self.wait_route(name)
+            for cluster in route.weights:
+                self.wait(cluster)
+            if route is not self.routes[name]:
+                continue
+            self.followed = combine(route, self.assignments)
+            if condition(self.followed):
+                return self.followed
+            self.receive()
 
     def wait_end(self):
         """Return the StreamEndedError. Earlier responses are ignored."""

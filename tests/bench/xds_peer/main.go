@@ -51,7 +51,7 @@ func serveXDS(socket net.Listener, assignments cache.Cache) error {
 	return grpcServer.Serve(socket)
 }
 
-func register(assignments *cache.LinearCache, all []*endpoint.LocalityLbEndpoints) http.HandlerFunc {
+func register(assignments *cache.LinearCache, all []*endpoint.LbEndpoint) http.HandlerFunc {
 	return func(response http.ResponseWriter, request *http.Request) {
 		var body struct{ Check struct{ Status string } }
 		if err := json.NewDecoder(request.Body).Decode(&body); err != nil {
@@ -82,7 +82,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	all := newLocalities(*instances)
+	all := newEndpoints(*instances)
 	assignments := newCache(resource.EndpointType, newAssignment(all))
 	go func() { log.Fatal(serveXDS(socket, assignments)) }()
 	http.Handle("PUT /v1/catalog/register", register(assignments, all))

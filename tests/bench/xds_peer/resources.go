@@ -72,28 +72,27 @@ func newCluster() *cluster.Cluster {
 	}
 }
 
-// newLocalities returns one locality for each instance, with the addresses of registration() in
-// cases.py.
-func newLocalities(instances int) []*endpoint.LocalityLbEndpoints {
-	localities := make([]*endpoint.LocalityLbEndpoints, instances)
-	for n := range localities {
-		host := fmt.Sprintf("10.1.%d.%d", n/250, n%250+1)
+// newEndpoints returns the instances, with the addresses of registration() in cases.py.
+func newEndpoints(instances int) []*endpoint.LbEndpoint {
+	endpoints := make([]*endpoint.LbEndpoint, instances)
+	for n := range endpoints {
 		address := &core.Address{Address: &core.Address_SocketAddress{
 			SocketAddress: &core.SocketAddress{
-				Address:       host,
+				Address:       fmt.Sprintf("10.1.%d.%d", n/250, n%250+1),
 				PortSpecifier: &core.SocketAddress_PortValue{PortValue: port},
 			},
 		}}
 		instance := &endpoint.LbEndpoint_Endpoint{Endpoint: &endpoint.Endpoint{Address: address}}
-		localities[n] = &endpoint.LocalityLbEndpoints{
-			Locality:            &core.Locality{SubZone: fmt.Sprintf("%s:%d", host, port)},
-			LbEndpoints:         []*endpoint.LbEndpoint{{HostIdentifier: instance}},
-			LoadBalancingWeight: wrapperspb.UInt32(1),
-		}
+		endpoints[n] = &endpoint.LbEndpoint{HostIdentifier: instance}
 	}
-	return localities
+	return endpoints
 }
 
-func newAssignment(localities []*endpoint.LocalityLbEndpoints) *endpoint.ClusterLoadAssignment {
+func newAssignment(endpoints []*endpoint.LbEndpoint) *endpoint.ClusterLoadAssignment {
+	localities := []*endpoint.LocalityLbEndpoints{{
+		Locality:            &core.Locality{SubZone: "0/0"},
+		LbEndpoints:         endpoints,
+		LoadBalancingWeight: wrapperspb.UInt32(1),
+	}}
 	return &endpoint.ClusterLoadAssignment{ClusterName: service, Endpoints: localities}
 }

@@ -24,10 +24,15 @@ async def serve(name, address, options):
         await barrier.wait()
         return response
 
+    async def fail_first_attempt(_, context):
+        if "grpc-previous-rpc-attempts" not in dict(context.invocation_metadata()):
+            await context.abort(grpc.StatusCode.UNAVAILABLE, "busy")
+        return response
+
     async def check(*_):
         return SERVING
 
-    services = {"test.Backend": {"Name": get_name, "Gather": gather}}
+    services = {"test.Backend": {"Name": get_name, "Gather": gather, "Flaky": fail_first_attempt}}
     services["grpc.health.v1.Health"] = {"Check": check}
     server = grpc.aio.server(options=options)
     for service, methods in services.items():

@@ -128,3 +128,20 @@ def test_last_instance_of_the_zone_is_released(server, backends, caller):
             calls.wait_reaches({"south"})
             wait_released(ports["north"])
     assert failures(results) == []
+
+
+@each_client
+def test_canary_and_lighter_instance_are_released(server, backends, caller):
+    node, ports = server(config=with_xds()), backends("a", "light", "canary")
+    register(node, "a", ports["a"], Tags=["v1"], Weights={"Passing": 2, "Warning": 1})
+    register(node, "light", ports["light"], Tags=["v1"])
+    register(node, "canary", ports["canary"], Tags=["v2"])
+    node.output("routes", "split", "-lookups", "orders", "v1=70", "v2=30")
+    calls = caller([node])
+    calls.wait_reaches(ports)
+    node.output("routes", "split", "-lookups", "orders", "v1=100", "v2=0")
+    calls.wait_reaches({"a", "light"})
+    wait_released(ports["canary"])
+    node.put("/v1/agent/service/deregister/light")
+    calls.wait_reaches({"a"})
+    wait_released(ports["light"])

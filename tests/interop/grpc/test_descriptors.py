@@ -56,6 +56,11 @@ MESSAGES = {
     "ROUTE": "envoy.config.route.v3.Route",
     "MATCH": "envoy.config.route.v3.RouteMatch",
     "ACTION": "envoy.config.route.v3.RouteAction",
+    "WEIGHTED": "envoy.config.route.v3.WeightedCluster",
+    "SHARE": "envoy.config.route.v3.WeightedCluster.ClusterWeight",
+    "RETRY": "envoy.config.route.v3.RetryPolicy",
+    "LIMIT": "envoy.config.route.v3.RouteAction.MaxStreamDuration",
+    "DURATION": "google.protobuf.Duration",
     "CLUSTER": "envoy.config.cluster.v3.Cluster",
     "EDS": "envoy.config.cluster.v3.Cluster.EdsClusterConfig",
     "BREAKERS": "envoy.config.cluster.v3.CircuitBreakers",
@@ -130,11 +135,11 @@ def eds_cluster(name):
     }
 
 
-def endpoint(address, port, weight, priority=0):
-    target = {"socket_address": {"address": address, "port_value": port}}
+def locality(addresses, weight, number=0, priority=0):
+    targets = [{"socket_address": {"address": ip, "port_value": port}} for ip, port in addresses]
     return {
-        "locality": {"sub_zone": f"{address}:{port}" + (f"/{priority}" if priority else "")},
-        "lb_endpoints": [{"endpoint": {"address": target}}],
+        "locality": {"sub_zone": f"{priority}/{number}"},
+        "lb_endpoints": [{"endpoint": {"address": target}} for target in targets],
         "load_balancing_weight": weight,
         "priority": priority,
     }
@@ -147,14 +152,16 @@ def assignment(name, endpoints):
 def failure(name):
     reason = f"no healthy instance of the service '{name}'"
     drop = {"category": reason, "drop_percentage": {"numerator": 100, "denominator": "HUNDRED"}}
-    return assignment(name, [endpoint("127.0.0.1", 0, 1)]) | {"policy": {"drop_overloads": [drop]}}
+    placeholder = locality([("127.0.0.1", 0)], 1)
+    return assignment(name, [placeholder]) | {"policy": {"drop_overloads": [drop]}}
 
 
 def in_order(response):
     """Sort the resources and their endpoints, whose order has no meaning."""
     response["resources"].sort(key=lambda each: each.get("name") or each["cluster_name"])
     for resource in response["resources"]:
-        resource.get("endpoints", []).sort(key=lambda each: each["locality"]["sub_zone"])
+        for each in resource.get("endpoints", []):
+            each["lb_endpoints"].sort(key=json.dumps)
     return response
 
 
@@ -185,11 +192,11 @@ def test_assignments_equal_the_reference(server, reference):
     many = range(256)  # a power of two, so that the weights are exact
     register_all(node, " ".join(f"a{number}" for number in many), "large")
     web = [
-        endpoint("10.0.97.1", 80, WEIGHT_TOTAL * 3 // 4),
-        endpoint("2001:db8::2", 65535, WEIGHT_TOTAL // 4),
-        endpoint("10.0.98.1", 80, WEIGHT_TOTAL, priority=1),
+        locality([("10.0.97.1", 80)], WEIGHT_TOTAL * 3 // 4),
+        locality([("2001:db8::2", 65535)], WEIGHT_TOTAL // 4, number=1),
+        locality([("10.0.98.1", 80)], WEIGHT_TOTAL, priority=1),
     ]
-    large = [endpoint(f"10.0.97.{number}", 80, WEIGHT_TOTAL // len(many)) for number in many]
+    large = [locality([(f"10.0.97.{number}", 80) for number in many], WEIGHT_TOTAL)]
     expected = {
         "web": assignment("web", web),
         "missing": failure("missing"),

@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from tests.interop.grpc.caller import UNAVAILABLE, failures
+from tests.interop.grpc.caller import DEADLINE_EXCEEDED, UNAVAILABLE, failures
 from tests.interop.grpc.clients import DEBIAN, NEWEST, for_clients
 from tests.interop.grpc.services import (
     backend_command,
@@ -16,6 +16,7 @@ from tests.interop.grpc.services import (
 )
 from tests.support.harness import TIMEOUT_S, until
 from tests.support.ports import free_ports
+from tests.support.xds_client import with_xds
 
 pytestmark = pytest.mark.ci
 each_client = for_clients(newest=pytest.mark.long)
@@ -132,3 +133,62 @@ def test_canary_gets_its_share_until_the_rollback(registry, backends, caller):
         calls.wait_reaches({"a", "b"}, calls=500)
         assert set(calls.count(500)) == {"a", "b"}
     assert failures(results) == []
+
+
+def split(node, **percents):
+    shares = (f"{tag}={percent}" for tag, percent in percents.items())
+    node.output("routes", "split", "-lookups", "orders", *shares)
+
+
+def register_tagged(node, ports):
+    for name, port in ports.items():
+        register(node, name, port, Tags=[name])
+
+
+@each_client
+def test_split_holds_for_the_first_call_of_a_channel(server, backends, caller):
+    node = server(config=with_xds())
+    register_tagged(node, backends("canary", "stable"))
+    split(node, stable=99, canary=1)
+    calls = caller([node])
+    # A port number makes a new channel. Over 6 calls to the canary have a probability of 2e-8.
+    reached = [calls.call(f"xds:///orders:{port}").backend for port in range(1, 31)]
+    assert reached.count("stable") >= 24
+    assert None not in reached
+
+
+@each_client
+def test_no_call_fails_while_the_clusters_change(server, backends, caller):
+    node = server(config=with_xds())
+    register_tagged(node, backends("blue", "green", "red"))
+    calls = caller([node])
+    steps = [(100, 0, 0), (70, 30, 0), (100, 0, 0), (0, 100, 0), (30, 30, 40), (0, 0, 100)]
+    with calls.load() as results:
+        for step in [*steps, (30, 70, 0)]:
+            percents = dict(zip(("blue", "green", "red"), step, strict=True))
+            split(node, **percents)
+            calls.wait_reaches({name for name, percent in percents.items() if percent}, calls=50)
+        set_maintenance(node, "blue")
+        calls.wait_reaches({"green"}, calls=50)
+    assert failures(results) == []
+
+
+@each_client
+def test_other_groups_get_the_calls_of_a_canary_that_is_down(server, backends, caller):
+    node = server(config=with_xds())
+    register_tagged(node, backends("stable") | {"canary": free_ports(1)[0]})
+    split(node, stable=50, canary=50)
+    assert caller([node]).count(50) == {"stable": 50}
+
+
+@each_client
+def test_metadata_supplies_retries_and_a_timeout(server, backends, caller):
+    node, ports = server(config=with_xds()), backends("a", "b", "c")
+    register(node, "a", ports["a"], "plain")
+    register(node, "b", ports["b"], "retried", Meta={"grpc-retries": "1"})
+    register(node, "c", ports["c"], "limited", Meta={"grpc-timeout": "100ms"})
+    calls = caller([node])
+    assert calls.call("xds:///plain", method="Flaky").status == UNAVAILABLE
+    assert calls.call("xds:///retried", method="Flaky").backend == "b"
+    # Gather waits for further calls, and the caller's own deadline exceeds the test's patience.
+    assert calls.call("xds:///limited", method="Gather", timeout_s=3600).status == DEADLINE_EXCEEDED

@@ -65,7 +65,7 @@ def xds_weights(assignment):
 def wait_for_xds(stream, view, expected, name="web"):
     """Read updates until view(assignment) equals `expected`. A failure shows the last one."""
     try:
-        stream.wait(name, lambda assignment: view(assignment) == expected)
+        stream.follow(name, lambda assignment: view(assignment) == expected)
     except TimeoutError:
-        last = stream.assignments.get(name)
+        last = stream.followed
         pytest.fail(f"xds:///{name} has {last and view(last)} in place of {expected}")

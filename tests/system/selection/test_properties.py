@@ -193,7 +193,7 @@ def check_xds(node, open_streams, *tiers):
     """The first response of a new stream is current. Open streams reach the same state."""
     expected = [pytest.approx(fractions(tier), abs=1e-5) for tier in tiers if tier]
     with XdsConnection(node) as connection:
-        assignment = connection.stream().wait("web")
+        assignment = connection.stream().follow("web")
     assert xds_portions(assignment) == expected
     assert all(
         id_of(address) == IDS[port - 1] for tier in assignment.priorities for address, port in tier

@@ -139,7 +139,7 @@ def test_clients_accept_the_assignments_of_random_registrations(server, client_a
             for _ in range(3):
                 check_target(node, rng, service, has_split and service == "web")
             with XdsConnection(node) as connection:
-                current = endpoints(connection.stream(zone="a").wait(f".{service}:0"))
+                current = endpoints(connection.stream(zone="a").follow(f".{service}:0"))
             for stream in open_streams:
                 wait_for_xds(stream, endpoints, current, f".{service}:0")
     assert len(+registrar.accepted) == 2, "both interfaces must have accepted registrations"

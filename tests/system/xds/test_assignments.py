@@ -85,7 +85,7 @@ def test_warmup_splits_and_node_health_reach_open_streams(node, agents, clocks, 
 
     def expect(name, *percentages):
         for stream in streams:
-            stream.wait(name, has_percentages(*percentages))
+            stream.follow(name, has_percentages(*percentages))
 
     register(node, 1, "warm")
     register(node, 2, "warm", Meta={"warmup": "1h"})

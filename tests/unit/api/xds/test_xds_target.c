@@ -27,6 +27,8 @@ static void a_name_has_a_tag_a_service_and_a_port(void **state)
                  /* The suffix of a DNS name is ignored, except after these prefixes. */
                  {"orders.service.consul:9001", "", "orders", ""},
                  {"v1.2.orders.Service.CONSUL.:admin", "v1.2", "orders", "admin"},
+                 {"v1.orders.service.DC1.consul", "v1", "orders", ""},
+                 {"orders.service.dc2.consul", "orders.service.dc2", "consul", ""},
                  {"_.orders.service.consul", "", "orders.service.consul", ""},
                  {".service.consul", "", "service.consul", ""},
                  {"service.consul", "service", "consul", ""},
@@ -48,7 +50,8 @@ static void a_name_has_a_tag_a_service_and_a_port(void **state)
                  {":admin", "", "", "admin"}};
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        const struct xds_target target = xds_target_parse(slice_str(cases[i].name));
+        const struct xds_target target =
+            xds_target_parse(slice_str(cases[i].name), SLICE_LIT("dc1"));
         if (!slice_is(target.tag, cases[i].tag) || !slice_is(target.service, cases[i].service) ||
             !slice_is(target.port, cases[i].port)) {
             fail_msg("\"%s\" has the tag \"%.*s\", the service \"%.*s\" and the port \"%.*s\"",
@@ -60,7 +63,7 @@ static void a_name_has_a_tag_a_service_and_a_port(void **state)
 
 static void a_name_without_memory_has_empty_parts(void **state)
 {
-    const struct xds_target target = xds_target_parse(slice_of(NULL, 0));
+    const struct xds_target target = xds_target_parse(slice_of(NULL, 0), SLICE_LIT("dc1"));
     (void)state;
     assert_int_equal(target.tag.len + target.service.len + target.port.len, 0);
 }

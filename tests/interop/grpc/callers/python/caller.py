@@ -11,6 +11,8 @@ import grpc
 def channel_of(target):
     # xDS sets the policy itself. A dns: target would call only its first address without this.
     options = [("grpc.lb_policy_name", "round_robin")] if target.startswith("dns:") else []
+    if target.startswith("ipv4:"):  # the list is too long for an authority
+        options = [("grpc.lb_policy_name", "round_robin"), ("grpc.default_authority", "list")]
     if backoff_ms := os.environ.get("RECONNECT_BACKOFF_MS"):
         options += [(f"grpc.{n}_reconnect_backoff_ms", int(backoff_ms)) for n in ("initial", "max")]
     return grpc.insecure_channel(target, options)

@@ -22,12 +22,20 @@ from tests.system.chaos.soak.lifecycle.callers.common import (
 )
 
 XDS_PORT = 8504
+WEIGHT_TOTAL = 10**8
 EXPECTED_CALLS = 20  # the probability of a miss is 2e-9
 BATCH_MIN, BATCH_MAX = 4, 64
 CALL_TIMEOUT_S = TIMEOUT_S - 0.5
 TRACE = {"GRPC_VERBOSITY": "INFO", "GRPC_TRACE": "xds_client"}
 ASSIGNMENT = re.compile(r"parsed ClusterLoadAssignment (\S+): (.*)")
-ENDPOINT = re.compile(r"lb_weight=(\d+), endpoints=\[(\S+) ")
+LOCALITY = re.compile(r"lb_weight=(\d+), endpoints=\[(.*?)(?=lb_weight=|$)")
+ADDRESS = re.compile(r"\d+\.\d+\.\d+\.\d+:\d+")
+
+
+def weights_of(priority):
+    """Return the weight of each address. The addresses of a locality divide its weight."""
+    found = [(int(weight), ADDRESS.findall(rest)) for weight, rest in LOCALITY.findall(priority)]
+    return {address: weight / len(members) for weight, members in found for address in members}
 
 
 class Trace:
@@ -41,18 +49,19 @@ class Trace:
         """Return the share of each assigned address, in the priorities that calls have reached."""
         *lines, self.incomplete_line = (self.incomplete_line + self.file.read()).split("\n")
         for found in filter(None, map(ASSIGNMENT.search, lines)):
-            self.priorities[found[1]] = [
-                {address: int(weight) for weight, address in ENDPOINT.findall(priority)}
-                for priority in re.split(r"priority \d+:", found[2])
-            ]
+            priorities = re.split(r"priority \d+:", found[2])
+            self.priorities[found[1]] = list(map(weights_of, priorities))
         assert any(self.priorities.get(service, [])), f"{self.file.name} does not assign {service}"
         priorities = [weights for weights in self.priorities[service] if weights]
         used = [weights for weights in priorities if reached & weights.keys()]
+        # A weight is a part of WEIGHT_TOTAL. A split's other groups are in the last priority.
+        if f"{service}?split=1" in self.priorities and len(priorities) > 1:
+            used = [*(used or priorities[:1]), priorities[-1]]
         return {
-            address: weight / sum(weights.values())
+            address: min(weight / WEIGHT_TOTAL, 1)
             for weights in used or priorities[:1]  # the reached instances may just have left
             for address, weight in weights.items()
-            if not address.endswith(":0")  # a placeholder for a departed instance
+            if not address.endswith(":0")  # a placeholder
         }
 
 
