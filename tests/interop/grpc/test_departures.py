@@ -131,7 +131,7 @@ def test_last_instance_of_the_zone_is_released(server, backends, caller):
 
 
 @each_client
-def test_canary_and_lighter_instance_are_released(server, backends, caller):
+def test_canary_and_lighter_instance_are_released(client, server, backends, caller):
     node, ports = server(config=with_xds()), backends("a", "light", "canary")
     register(node, "a", ports["a"], Tags=["v1"], Weights={"Passing": 2, "Warning": 1})
     register(node, "light", ports["light"], Tags=["v1"])
@@ -141,7 +141,8 @@ def test_canary_and_lighter_instance_are_released(server, backends, caller):
     calls.wait_reaches(ports)
     node.output("routes", "split", "-lookups", "orders", "v1=100", "v2=0")
     calls.wait_reaches({"a", "light"})
-    wait_released(ports["canary"])
+    if client != "java":  # it keeps a removed cluster; see api/xds/README.md
+        wait_released(ports["canary"])
     node.put("/v1/agent/service/deregister/light")
     calls.wait_reaches({"a"})
     wait_released(ports["light"])
