@@ -209,7 +209,7 @@ def caller_cpu_s(client: str, bootstrap: object, target: str) -> float:
 def caller_cost(bench: Bench, name: str, _target: str) -> list[Row]:
     if not importlib.util.find_spec("grpc"):
         return [Row(name, "", figure="needs python3-grpcio")]
-    count = int(os.environ.get("BENCH_INSTANCES", 100 if bench.quick else 2000))
+    count = int(os.environ.get("BENCH_INSTANCES", "100" if bench.quick else "2000"))
     hosts = [f"127.1.{n // 250}.{n % 250 + 1}" for n in range(count)]
     (port,) = free_ports(1)
     with ExitStack() as stack:

@@ -152,9 +152,9 @@ def test_split_holds_for_the_first_call_of_a_channel(server, backends, caller):
     split(node, stable=99, canary=1)
     calls = caller([node])
     # A port number makes a new channel. Over 6 calls to the canary have a probability of 2e-8.
-    reached = [calls.call(f"xds:///orders:{port}").backend for port in range(1, 31)]
-    assert reached.count("stable") >= 24
-    assert None not in reached
+    results = [calls.call(f"xds:///orders:{port}") for port in range(1, 31)]
+    assert [result.text for result in failures(results)] == []
+    assert sum(result.backend == "stable" for result in results) >= 24
 
 
 @each_client

@@ -192,7 +192,9 @@ static void register_tagged(struct world *w, unsigned number, const char *tag, c
     char id[16];
     (void)snprintf(id, sizeof id, "t%u", number);
     assert_int_equal(
-        test_service(&w->churn.store, "n1", id, "plain", "", 1000 + (int)number, tag, status).status, 0);
+        test_service(&w->churn.store, "n1", id, "plain", "", 1000 + (int)number, tag, status)
+            .status,
+        0);
 }
 
 /* Each change alters the SRV weights of its whole group. */
@@ -202,11 +204,10 @@ static void an_update_with_a_split_reads_only_the_changed_instances(void **state
         unsigned number;
         const char *tag, *status;
         bool is_update;
-    } steps[] = {{1, "v2", "passing", false}, {2, "v2", "passing", true},
-                 {3, "v1", "critical", true}, {4, "old", "passing", true},
-                 {5, "", "passing", true},    {1, "v2", "critical", true},
-                 {2, "v1", "passing", false}, {1, "v2", "passing", false},
-                 {3, "v2", "passing", true}};
+    } steps[] = {
+        {1, "v2", "passing", false}, {2, "v2", "passing", true},  {3, "v1", "critical", true},
+        {4, "old", "passing", true}, {5, "", "passing", true},    {1, "v2", "critical", true},
+        {2, "v1", "passing", false}, {1, "v2", "passing", false}, {3, "v2", "passing", true}};
     struct world *w = *state;
     const struct dnsmsg_query query = {.name = "plain.service.consul", .type = SRV};
     for (unsigned i = 0; i < 4 * DNS_PLAN_FREE_INSTANCES; i++) {
@@ -329,7 +330,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(cached_plans_follow_splits, setup, teardown),
         cmocka_unit_test_setup_teardown(an_update_reads_only_the_changed_instances, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(an_update_with_a_split_reads_only_the_changed_instances, setup, teardown),
+        cmocka_unit_test_setup_teardown(an_update_with_a_split_reads_only_the_changed_instances,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(updated_plans_follow_zones_and_warm_up, setup, teardown),
         cmocka_unit_test_setup_teardown(an_update_rescales_the_weights_when_their_cause_changes,
                                         setup, teardown),
