@@ -9,10 +9,10 @@
 
 #include "api/json/decode.h"
 #include "api/json/registration.h"
-#include "api/xds/call_policy.h"
 #include "base/duration.h"
 #include "base/net/host.h"
 #include "base/net/url.h"
+#include "registry/catalog/call_policy.h"
 #include "registry/catalog/connection_watch.h"
 #include "registry/catalog/warmup.h"
 #include "registry/selection/candidate.h"

@@ -6,9 +6,9 @@
 #ifndef API_XDS_RESOURCES_H_
 #define API_XDS_RESOURCES_H_
 
-#include "api/xds/call_policy.h"
 #include "base/buf.h"
 #include "base/net/ip.h"
+#include "registry/catalog/call_policy.h"
 #include "registry/routes/route_split.h"
 
 /* The only route of a target. It has no padding, and a setting without effect is 0. */

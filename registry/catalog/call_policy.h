@@ -1,8 +1,8 @@
 /* The timeout and the retries of gRPC calls, from the metadata of instances. Pure.
  *
  * A channel ignores its own service config if it uses xDS, so the route must supply both. */
-#ifndef API_XDS_CALL_POLICY_H_
-#define API_XDS_CALL_POLICY_H_
+#ifndef REGISTRY_CATALOG_CALL_POLICY_H_
+#define REGISTRY_CATALOG_CALL_POLICY_H_
 
 #include "registry/model.h"
 

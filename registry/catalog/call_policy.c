@@ -1,5 +1,5 @@
 /* The statuses are those that gRPC clients accept in a retry policy from xDS (gRFC A44). */
-#include "api/xds/call_policy.h"
+#include "registry/catalog/call_policy.h"
 
 #include <sys/param.h>
 
