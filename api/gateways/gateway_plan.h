@@ -78,8 +78,6 @@ struct gateway_plan {
     struct lossy_report lossy;
     struct reg_reader *reader;
     struct buf *scratch; /* for the format; if it fails, so does the configuration */
-
-    /* The remaining member is private. */
     struct api_req *request;
 };
 

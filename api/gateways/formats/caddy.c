@@ -1,13 +1,19 @@
 /* Caddy: one server of its HTTP app, in the form that its admin API accepts.
  *
  * Caddy tries the routes in their order, and matches the decoded path without "//" and "..", as
- * api/gateways/route_path.h does. The last route returns 404, because Caddy's default is 200. */
+ * api/gateways/route_path.h does. The last route returns 404, because Caddy's default is 200.
+ *
+ * A route normally contains its proxy, with the instances. If that would repeat many instances, the
+ * routes only set a variable, and the proxy follows the last of them. All routes are in one group,
+ * of which Caddy runs only the first that matches. */
 #include "api/gateways/formats/common.h"
 #include "api/gateways/formats/reserved_headers.h"
 #include "base/divisor.h"
 
-/* Limits the list of one route, although each instance gets at least one entry. */
-enum { UPSTREAMS_MAX = 256 };
+enum {
+    UPSTREAMS_MAX = 256, /* in one list, although each instance gets at least one entry */
+    REPETITIONS_MAX = 16 /* of instances in routes that could share a proxy */
+};
 
 const char *caddy_refuses(const struct reg_route *route)
 {
@@ -295,10 +301,22 @@ static void caddy_put_proxies(struct gateway_plan *plan, struct json *j, unsigne
     }
 }
 
-static void caddy_put_handlers(struct gateway_plan *plan, struct json *j, unsigned i)
+static void caddy_add_group_key(const struct gateway_plan *plan, unsigned i, struct buf *key)
 {
+    buf_put_u8(key, format_denies(plan, i));
+    buf_put_u32(key, plan->routes[i].route->timeout_ms);
+}
+
+/* Writes the rest of a route after its matchers, and the shared proxy if that follows. */
+static void caddy_put_handlers(struct gateway_plan *plan,
+                               struct json *j,
+                               unsigned i,
+                               const struct route_group *group)
+{
+    const struct planned_upstream *u = plan->routes[i].upstream;
+    json_emit(j, "group:'rollcall',handle:[");
     if (format_denies(plan, i)) {
-        json_emit(j, "{handler:'static_response',status_code:403}");
+        json_emit(j, "{handler:'static_response',status_code:403}],terminal:true}");
         return;
     }
     if (format_authenticates(plan, i)) {
@@ -307,7 +325,16 @@ static void caddy_put_handlers(struct gateway_plan *plan, struct json *j, unsign
     if (route_moves(plan->routes[i].route)) {
         caddy_put_rewrite(plan, j, plan->routes[i].route);
     }
+    if ((size_t)(group->n - 1) * (u->n_backends + u->n_backups) > REPETITIONS_MAX) {
+        buf_add_u64(format_scratch(plan), group->last);
+        json_emit(j, "{handler:'vars',rollcall_proxy:?}]}", J(plan->scratch));
+        if (i != group->last) {
+            return;
+        }
+        json_emit(j, "{match:[{vars:{rollcall_proxy:[?]}}],handle:[", J(plan->scratch));
+    }
     caddy_put_proxies(plan, j, i);
+    json_emit(j, "],terminal:true}");
 }
 
 void caddy_render(struct gateway_plan *plan, struct buf *out)
@@ -324,15 +351,15 @@ void caddy_render(struct gateway_plan *plan, struct buf *out)
               J("(?i)^[^?]*(?:/|%2f|\\\\|%5c)(?:\\.|%2e){1,2}(?:/|%2f|\\\\|%5c|;|\\?|$)"
                 "|^[^?]*/;[^?]*/"));
     caddy_put_header_routes(plan, &j);
+    const struct route_group *groups = format_group_routes(plan, caddy_add_group_key);
     for (unsigned i = 0; i < plan->n_routes; i++) {
         json_emit(&j, "{match:[");
         caddy_put_matchers(plan, &j, i, false);
         if (caddy_serves_https(plan) && reg_list_count(plan->routes[i].route->hosts) > 0) {
             caddy_put_matchers(plan, &j, i, true);
         }
-        json_emit(&j, "],handle:[");
-        caddy_put_handlers(plan, &j, i);
-        json_emit(&j, "],terminal:true}");
+        json_arr_end(&j);
+        caddy_put_handlers(plan, &j, i, &groups[i]);
         format_report_auth(plan, i);
         format_lossy_if(
             plan, reg_list_count(plan->routes[i].route->scopes) > 0 && !format_protects(plan, i),

@@ -313,3 +313,44 @@ void format_put_layout(const struct gateway_plan *plan, struct json *j)
                   J((uint32_t)hash64_mix(plan->access.fingerprint)));
     }
 }
+
+struct keyed_route {
+    struct slice key;
+    unsigned route;
+};
+
+static int format_keyed_route_order(const void *a, const void *b)
+{
+    const struct keyed_route *x = a;
+    const struct keyed_route *y = b;
+    const int order = slice_cmp(x->key, y->key);
+    return order != 0 ? order : (x->route > y->route) - (x->route < y->route);
+}
+
+const struct route_group *format_group_routes(const struct gateway_plan *plan,
+                                              void (*add_key)(const struct gateway_plan *plan,
+                                                              unsigned i,
+                                                              struct buf *key))
+{
+    const unsigned n = plan->n_routes;
+    struct keyed_route *sorted = gateway_plan_alloc(plan, (n + 1) * sizeof *sorted);
+    struct route_group *groups = gateway_plan_alloc(plan, (n + 1) * sizeof *groups);
+    for (unsigned i = 0; i < n; i++) {
+        struct buf *key = format_scratch(plan);
+        buf_put_u32(key, plan->routes[i].upstream->first);
+        add_key(plan, i, key);
+        sorted[i] = (struct keyed_route){api_copy(plan->request, buf_slice(key)), i};
+    }
+    qsort(sorted, n, sizeof *sorted, format_keyed_route_order);
+    for (unsigned start = 0, end = 0; start < n; start = end) {
+        while (end < n && slice_eq(sorted[end].key, sorted[start].key)) {
+            end++;
+        }
+        for (unsigned k = start; k < end; k++) {
+            groups[sorted[k].route] =
+                (struct route_group){sorted[start].route, sorted[end - 1].route,
+                                     sorted[k > start ? k - 1 : k].route, end - start};
+        }
+    }
+    return groups;
+}

@@ -117,6 +117,19 @@ void format_collect_hosts(struct buf *array, struct reg_list hosts);
  */
 size_t format_sort_hosts(struct buf *array);
 
+/* The position of a route among those that can share a part of the configuration. */
+struct route_group {
+    unsigned first, last; /* the routes of the group, by their positions in the plan */
+    unsigned previous;    /* the route of the group before this one, unless this is the first */
+    unsigned n;           /* routes in the group */
+};
+/* Groups the routes that have the same upstream, and for which @add_key appends the same text.
+ * Returns an element for each route, in the request's memory. */
+const struct route_group *format_group_routes(const struct gateway_plan *plan,
+                                              void (*add_key)(const struct gateway_plan *plan,
+                                                              unsigned i,
+                                                              struct buf *key));
+
 /* Returns a sorted copy of *@n @backends, in which those with the same address and port are one
  * with the sum of their weights. Updates *@n. */
 const struct route_backend *format_merge_backends(const struct gateway_plan *plan,

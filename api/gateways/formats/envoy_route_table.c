@@ -13,10 +13,11 @@
 #include "api/gateways/formats/route_encoded.h"
 
 enum {
-    TABLE_SIZE_MAX = 64 * 1024 * 1024,
-    /* Above these totals for all virtual hosts, there is only one, and each route checks hosts. */
-    HOST_ROUTES_MAX = 200 * 1000,
-    HOST_COMPARISONS_MAX = 50 * 1000 * 1000,
+    /* There is only one virtual host, whose routes check hosts, if several would exceed both of the
+     * first two limits, or the third. */
+    HOST_GROWTH_MAX = 4, /* the factor by which they multiply the routes */
+    HOST_ROUTES_MAX = 2000,
+    HOST_COMPARISONS_MAX = 4 * 1000 * 1000,
     SHORT_LIST_MAX = 32,     /* routes in a list that is not split */
     PREFIX_SEGMENTS_MAX = 8, /* that are tried as shorter prefixes */
     SPLIT_GROWTH_MAX = 4     /* the factor by which a split can multiply the routes */
@@ -201,15 +202,21 @@ static void envoy_put_virtual_host(struct virtual_host host, struct json *j, str
     free(host.prefixed);
 }
 
-static bool envoy_has_too_many_hosts(const struct gateway_plan *plan, size_t n_hosts)
+static bool envoy_has_too_many_hosts(const struct gateway_plan *plan,
+                                     const struct slice *names,
+                                     size_t n_hosts)
 {
-    size_t total = 0;
-    for (unsigned i = 0; i < plan->n_routes; i++) {
-        const size_t n = reg_list_count(plan->routes[i].route->hosts);
-        total += n == 0 ? n_hosts : n;
+    if (n_hosts * plan->n_routes > HOST_COMPARISONS_MAX) {
+        return true;
     }
-    return n_hosts > 1 &&
-           (total > HOST_ROUTES_MAX || n_hosts * plan->n_routes > HOST_COMPARISONS_MAX);
+    const size_t limit = MAX(HOST_ROUTES_MAX, (size_t)plan->n_routes * HOST_GROWTH_MAX);
+    size_t total = 0;
+    for (size_t k = 0; k < n_hosts && total <= limit; k++) {
+        for (unsigned i = 0; i < plan->n_routes; i++) {
+            total += route_takes_host(plan->routes[i].route, names[k]);
+        }
+    }
+    return total > limit;
 }
 
 /* Envoy does not validate the clusters of a split list. This virtual host names them in a plain
@@ -236,7 +243,7 @@ void envoy_put_route_table(struct gateway_plan *plan, struct json *j, struct sli
     const size_t n = format_sort_hosts(hosts);
     const struct slice *names = (const struct slice *)(const void *)hosts->p;
     const struct virtual_host host = {
-        plan, envoy_has_too_many_hosts(plan, n),
+        plan, envoy_has_too_many_hosts(plan, names, n),
         .routes = gateway_plan_alloc(plan, (plan->n_routes + 1) * sizeof(unsigned))};
     /* Any listener removes these headers from a client's request before its filters run. */
     json_emit(j, "name:?,ignore_port_in_host_matching:true,internal_only_headers:[", J(name));
@@ -253,7 +260,7 @@ void envoy_put_route_table(struct gateway_plan *plan, struct json *j, struct sli
         json_emit(j, "'X-Forwarded-Host'");
     }
     json_emit(j, "],virtual_hosts:[");
-    for (size_t i = 0; i < (host.checks_hosts ? 1 : n) && j->b->len < TABLE_SIZE_MAX; i++) {
+    for (size_t i = 0; i < (host.checks_hosts ? 1 : n); i++) {
         envoy_put_virtual_host(host, j, host.checks_hosts ? SLICE_LIT("*") : names[i]);
     }
     if (waits && plan->n_routes > SHORT_LIST_MAX && plan->n_upstreams > 0) {
@@ -261,5 +268,5 @@ void envoy_put_route_table(struct gateway_plan *plan, struct json *j, struct sli
     }
     json_arr_end(j);
     json_put_optional_bool(j, "validate_clusters", waits);
-    j->b->failed = j->b->failed || n == 0 || j->b->len >= TABLE_SIZE_MAX;
+    j->b->failed = j->b->failed || n == 0;
 }

@@ -1,11 +1,12 @@
 /* HAProxy: a frontend with one rule for each route, and a backend for each upstream.
  *
- * A route with a rewrite, a timeout or authentication gets its own backend, because a frontend
- * applies its changes before it chooses a backend. The sections are:
+ * A route with a rewrite, a timeout or authentication needs another backend, because a frontend
+ * applies its changes before it chooses a backend. Routes with equal options share it. The sections
+ * are:
  *
  *     rollcall-routes                    the frontend
  *     rollcall:orders                    the instances of a service
- *     rollcall:orders:files              the same, for the route "files"
+ *     rollcall:orders:files              the same, for the route "files" and later ones like it
  *     rollcall-denied, rollcall-none     403 and 404
  *
  * They share one namespace with the user's sections, so a service never determines a whole name.
@@ -65,6 +66,7 @@ static bool haproxy_has_own_backend(const struct gateway_plan *plan, unsigned i)
            (route_moves(route) || route->timeout_ms != 0 || format_authenticates(plan, i));
 }
 
+/* @i is the first route of its group. */
 static void haproxy_add_backend_name(const struct gateway_plan *plan, unsigned i, struct buf *out)
 {
     if (format_denies(plan, i)) {
@@ -79,11 +81,10 @@ static void haproxy_add_backend_name(const struct gateway_plan *plan, unsigned i
     }
 }
 
-static void haproxy_add_rule(const struct gateway_plan *plan, unsigned i, struct buf *out)
+/* Ends a line with the condition that a request matches the route. */
+static void haproxy_add_condition(const struct gateway_plan *plan, unsigned i, struct buf *out)
 {
     const struct reg_route *route = plan->routes[i].route;
-    buf_add_str(out, "    use_backend ");
-    haproxy_add_backend_name(plan, i, out);
     buf_add_str(out, " if { ");
     buf_add_str(out, format_has_double_slash(route) ? "path" : "var(txn.rollcall_path)");
     if (route->match == ROUTE_EXACT || route->match == ROUTE_PREFIX) {
@@ -253,17 +254,51 @@ static void haproxy_add_rewrite(const struct reg_route *route, struct buf *out)
 }
 
 /* The http-request rules of the user's defaults section run before those of the backend, but after
- * its tcp-request rules. They can therefore read this variable. */
-static void haproxy_add_scopes(const struct reg_route *route, struct buf *out)
+ * its tcp-request rules. They can therefore read this variable. The last assignment applies, so the
+ * routes of the group are in reverse order, and each request gets the scopes of one of them. */
+static void haproxy_add_scopes(const struct gateway_plan *plan,
+                               const struct route_group *groups,
+                               unsigned last,
+                               struct buf *out)
 {
-    if (reg_list_count(route->scopes) > 0) {
-        buf_add_str(out, "    tcp-request content set-var(txn.rollcall_scopes) 'str(\"");
-        format_add_scopes(out, route);
-        buf_add_str(out, "\")'\n");
+    bool differ = false;
+    for (unsigned n = 0, i = last; n < groups[last].n; n++, i = groups[i].previous) {
+        const struct reg_route *route = plan->routes[i].route;
+        differ = differ || !slice_eq(route->scopes.raw, plan->routes[last].route->scopes.raw);
+        if (i == last || differ) {
+            buf_add_str(out, "    tcp-request content set-var(txn.rollcall_scopes) 'str(\"");
+            format_add_scopes(out, route);
+            buf_add_str(out, i == last ? "\")'\n" : "\")'");
+        }
+        if (differ) {
+            haproxy_add_condition(plan, i, out);
+        }
     }
 }
 
-static void haproxy_add_own_backend(struct gateway_plan *plan, unsigned i, struct buf *out)
+static void haproxy_add_options(const struct reg_route *route, struct buf *out)
+{
+    if (route->timeout_ms != 0) { /* HAProxy's limit is 24.8 days */
+        buf_printf(out, "    timeout server %ums\n",
+                   route->timeout_ms > INT32_MAX ? (uint32_t)INT32_MAX : route->timeout_ms);
+    }
+    if (route_moves(route)) {
+        haproxy_add_rewrite(route, out);
+    }
+}
+
+static void haproxy_add_group_key(const struct gateway_plan *plan, unsigned i, struct buf *key)
+{
+    buf_put_u8(key, format_denies(plan, i));
+    buf_put_u8(key, format_authenticates(plan, i));
+    buf_put_u8(key, reg_list_count(plan->routes[i].route->scopes) > 0);
+    haproxy_add_options(plan->routes[i].route, key);
+}
+
+static void haproxy_add_own_backend(struct gateway_plan *plan,
+                                    const struct route_group *groups,
+                                    unsigned i,
+                                    struct buf *out)
 {
     const struct reg_route *route = plan->routes[i].route;
     buf_add_str(out, "backend ");
@@ -272,14 +307,10 @@ static void haproxy_add_own_backend(struct gateway_plan *plan, unsigned i, struc
         buf_printf(out, " from %.*s", SLICE_ARGS(plan->options.auth_by));
     }
     buf_add_str(out, "\n    mode http\n");
-    haproxy_add_scopes(route, out);
-    if (route->timeout_ms != 0) { /* HAProxy's limit is 24.8 days */
-        buf_printf(out, "    timeout server %ums\n",
-                   route->timeout_ms > INT32_MAX ? (uint32_t)INT32_MAX : route->timeout_ms);
+    if (reg_list_count(route->scopes) > 0) {
+        haproxy_add_scopes(plan, groups, groups[i].last, out);
     }
-    if (route_moves(route)) {
-        haproxy_add_rewrite(route, out);
-    }
+    haproxy_add_options(route, out);
     haproxy_add_servers(plan, plan->routes[i].upstream, out);
 }
 
@@ -294,8 +325,11 @@ void haproxy_render(struct gateway_plan *plan, struct buf *out)
     buf_printf(out, "frontend rollcall-routes\n    mode http\n    bind %.*s\n%s",
                SLICE_ARGS(plan->options.listen), normalization_rules);
     haproxy_add_header_rules(plan, out);
+    const struct route_group *groups = format_group_routes(plan, haproxy_add_group_key);
     for (unsigned i = 0; i < plan->n_routes; i++) {
-        haproxy_add_rule(plan, i, out);
+        buf_add_str(out, "    use_backend ");
+        haproxy_add_backend_name(plan, groups[i].first, out);
+        haproxy_add_condition(plan, i, out);
         format_report_auth(plan, i);
         /* The user's defaults section has to check them. */
         format_lossy_if(
@@ -311,8 +345,8 @@ void haproxy_render(struct gateway_plan *plan, struct buf *out)
         haproxy_add_servers(plan, plan->upstreams[i], out);
     }
     for (unsigned i = 0; i < plan->n_routes; i++) {
-        if (haproxy_has_own_backend(plan, i)) {
-            haproxy_add_own_backend(plan, i, out);
+        if (groups[i].first == i && haproxy_has_own_backend(plan, i)) {
+            haproxy_add_own_backend(plan, groups, i, out);
         }
     }
 }

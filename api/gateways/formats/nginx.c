@@ -150,14 +150,15 @@ static void nginx_add_servers(struct gateway_plan *plan,
     }
 }
 
-/* Version 1.27.3 and later can resolve SRV records, including their weights. */
+/* Version 1.27.3 and later can resolve SRV records, including their weights. The zone holds the
+ * records of the largest DNS response, and only its used pages occupy memory. */
 static void nginx_add_discovery(struct gateway_plan *plan,
                                 const struct planned_upstream *u,
                                 struct buf *out)
 {
     buf_add_slice(out, SLICE_LIT("    zone " UPSTREAM_PREFIX));
     nginx_add_upstream_name(out, u);
-    buf_add_slice(out, SLICE_LIT(" 64k;\n    server "));
+    buf_add_slice(out, SLICE_LIT(" 2m;\n    server "));
     format_add_domain(out, u);
     buf_add_str(out, " service=");
     format_add_srv_labels(out, u);
