@@ -3,7 +3,7 @@
  * the same steps run with the last resort, and then the datacenter fallback applies. */
 #include "api/gateways/plan_backends.h"
 
-#include "api/gateways/route_address.h"
+#include "api/gateways/backend_cache.h"
 #include "api/gateways/route_fallback.h"
 #include "api/gateways/route_zone.h"
 #include "api/gateways/rules/peers.h"
@@ -14,6 +14,7 @@ struct backend_lister {
     struct api_req *r;
     const struct route_table *table;
     bool is_gateway;
+    const struct backend_cache *cache;
     struct route_backends walk;
     struct split_part *parts; /* the services of the current upstream */
     unsigned n_parts;
@@ -55,22 +56,19 @@ static void lister_add_instances(struct backend_lister *l,
                                  struct planned_upstream *u,
                                  struct buf *list)
 {
-    struct route_backend backend;
     l->walk.with_zones = u->zoned;
     for (unsigned i = 0, at = u->position; i < l->n_parts; i++, at = l->table->peers[at]) {
-        l->parts[i].n_backends = 0;
-        route_backends_begin(&l->walk, l->r->reader, &l->table->routes[at]);
-        while (route_backends_next(&l->walk, &backend)) {
-            if (!route_backend_is_reachable(&backend)) {
-                gateway_plan_report(l->plan, LOSSY_ADDRESS);
-                continue;
-            }
-            buf_add(list, &backend, sizeof backend);
-            l->parts[i].n_backends++;
-            u->n_backends++;
+        struct backend_list part;
+        if (!backend_cache_list(l->cache, l->r, &l->walk, &l->table->routes[at], &part)) {
+            list->failed = true;
         }
-        route_backends_end(&l->walk);
-        if (l->walk.n_withheld > 0) {
+        buf_add(list, part.backends, part.n * sizeof *part.backends);
+        l->parts[i].n_backends = part.n;
+        u->n_backends += part.n;
+        if (part.has_unreachable) {
+            gateway_plan_report(l->plan, LOSSY_ADDRESS);
+        }
+        if (part.has_withheld) {
             gateway_plan_report(l->plan, LOSSY_WITHHELD);
         }
     }
@@ -156,6 +154,7 @@ bool plan_list_backends(struct gateway_plan *plan,
                                .r = r,
                                .table = table,
                                .is_gateway = !route_format_has(plan->format, FORMAT_NO_GATEWAY),
+                               .cache = plan->knows_instances ? backend_cache_get(r) : NULL,
                                .parts = api_alloc(r, parts_max * sizeof(struct split_part))};
     for (unsigned i = 0; i < plan->n_upstreams; i++) {
         if (!lister_fill(&l, plan->upstreams[i])) {

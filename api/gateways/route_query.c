@@ -3,7 +3,7 @@
 #include "api/gateways/route_query.h"
 
 #include "api/endpoints/common.h"
-#include "api/gateways/route_backend.h"
+#include "api/gateways/backend_cache.h"
 #include "api/gateways/route_fallback.h"
 #include "api/gateways/route_json.h"
 #include "api/gateways/route_path.h"
@@ -181,7 +181,9 @@ void route_resource(struct api_req *r, struct api_resource *res, bool health)
     handler_watch(res, REG_W_INSTANCES, none);
     handler_watch(res, REG_W_CHECKS, none);
     handler_watch(res, REG_W_NODES, none);
-    for (unsigned i = 0; i < t->n_services; i++) {
+    const struct backend_summary cached = backend_cache_summary(r);
+    res->index = higher(res->index, cached.is_current ? cached.index : 0);
+    for (unsigned i = 0; !cached.is_current && i < t->n_services; i++) {
         res->index = higher(res->index, reg_index(r->reader, REG_W_SERVICE, t->services[i]));
     }
 }

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "api/gateways/backend_cache.h"
 #include "api/gateways/route_name.h"
 #include "api/gateways/route_order.h"
 #include "api/gateways/rules/peers.h"
@@ -27,6 +28,7 @@ struct cached_table {
     struct slice *services;
     struct slice *names;
     struct buf name_texts;
+    struct backend_cache *backends;
 };
 
 static void table_free(struct api_memo *memo)
@@ -43,6 +45,7 @@ static void table_free(struct api_memo *memo)
     free(t->services);
     free(t->names);
     buf_fini(&t->name_texts);
+    backend_cache_unref(t->backends);
     free(t);
 }
 
@@ -311,6 +314,7 @@ static struct cached_table *table_build(struct api_req *r, const struct route_sw
     atomic_init(&t->memo.refs, 1);
     t->memo.free = table_free;
     t->pub.memo = &t->memo;
+    t->pub.backends = &t->backends;
     struct route_copy copy = {.swap = swap};
     const bool ok = copy_routes(r, &t->pub.claims, &copy) && !reg_read_cut(r->reader) &&
                     buf_ok(&copy.records) && table_sort_routes(t, &copy) && table_name_routes(t) &&
@@ -334,15 +338,23 @@ const struct route_table *route_table(struct api_req *r)
     if (t != NULL && t->memo.version == version && t->purged == purged && t->restored == restored) {
         return &t->pub;
     }
+    const struct cached_table *previous = t;
     t = table_build(r, NULL);
     if (t == NULL) {
         return NULL;
     }
+    t->backends = previous != NULL ? backend_cache_ref(&previous->backends) : NULL;
     t->memo.version = version;
     t->restored = restored;
     t->purged = purged;
     api_memo_set(r, &t->memo);
     return &t->pub;
+}
+
+const struct route_table *route_table_last(const struct api_req *r)
+{
+    struct api_memo *memo = api_memo(r);
+    return memo != NULL ? &container_of(memo, struct cached_table, memo)->pub : NULL;
 }
 
 const struct route_table *route_table_new(struct api_req *r, const struct route_swap *swap)

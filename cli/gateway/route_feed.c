@@ -49,6 +49,7 @@ void route_feed_close(struct route_feed *feed)
     inventory_fini(&feed->inventory);
     gateway_routes_fini(&feed->routes);
     buf_fini(&feed->rejection);
+    buf_fini(&feed->last.body);
 }
 
 void route_feed_set_format(struct route_feed *feed, const char *format)
@@ -187,19 +188,46 @@ static void feed_report_progress(struct route_feed *feed, json_t *late)
 
 /* ---- reading ---- */
 
+static int feed_resolve_names(struct buf *text, const char *file, size_t *n_names, struct errmsg *e)
+{
+    const size_t n = gateway_names_settle(text, file);
+    if (n_names != NULL) {
+        *n_names = n;
+    }
+    return buf_ok(text) ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+}
+
 int route_feed_render(struct cli_request *q, const char *file, size_t *n_names, struct errmsg *e)
 {
     /* A feed, which counts the names, has the inventory to detect a replaced cluster. */
     cli_param_if(q, n_names != NULL || file == NULL || access(file, F_OK) != 0, "allow_empty");
     const int rc = cli_perform(q, e);
+    return rc != 0 ? rc : feed_resolve_names(&q->response.body, file, n_names, e);
+}
+
+/* Sends @q. If @may_reuse, the server can omit a configuration that is equal to the last one. */
+static int feed_fetch(struct route_feed *feed,
+                      struct cli_request *q,
+                      bool may_reuse,
+                      struct errmsg *e)
+{
+    struct http_answer *last = &feed->last;
+    may_reuse = may_reuse && last->hash[0] != '\0' && buf_ok(&last->body);
+    cli_param_if(q, true, "allow_empty");
+    cli_param(q, "known_hash", may_reuse ? last->hash : "none");
+    const int rc = cli_perform(q, e);
     if (rc != 0) {
         return rc;
     }
-    const size_t n = gateway_names_settle(&q->response.body, file);
-    if (n_names != NULL) {
-        *n_names = n;
-    }
-    return buf_ok(&q->response.body) ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    const bool is_omitted = may_reuse && strcmp(q->response.hash, last->hash) == 0;
+    last->index = q->response.index;
+    const struct http_answer *from = is_omitted ? last : &q->response;
+    struct http_answer *to = is_omitted ? &q->response : last;
+    buf_fini(&to->body);
+    *to = *from;
+    to->body = (struct buf)BUF_INIT;
+    buf_add_slice(&to->body, buf_slice(&from->body));
+    return 0;
 }
 
 /* Shortens @wait_ms to the feed's next task. */
@@ -237,10 +265,11 @@ static int feed_query(struct route_feed *feed,
         q->client.cancel_arg = feed->options.cancel_arg;
     }
     *out = (struct route_update){.text = &q->response.body, .latest = &q->response};
-    int rc = route_feed_render(q, feed->options.file, &out->n_names, e);
+    int rc = feed_fetch(feed, q, feed->index > 0, e);
     if (rc == E_CANCELED) {
         return rc;
     }
+    rc = rc != 0 ? rc : feed_resolve_names(out->text, feed->options.file, &out->n_names, e);
     if (rc == 0 && !feed->options.is_once) {
         rc = inventory_check(&feed->inventory, &q->response, e);
     }

@@ -361,7 +361,7 @@ bool route_lists_same(const json_t *before, const json_t *now)
 {
     const size_t n = json_array_size(before);
     bool same = n == json_array_size(now);
-    for (size_t i = 0; same && i < n; i++) {
+    for (size_t i = 0; same && before != now && i < n; i++) { /* an unchanged list is shared */
         same = route_same(json_array_get(before, i), json_array_get(now, i));
     }
     return same;

@@ -45,8 +45,8 @@ void envoy_render_cluster_update(const struct envoy_poll *poll,
                                  struct gateway_plan *plan,
                                  struct buf *out);
 /* Appends a text that changes when the retention of such clusters ends, and when Envoy confirms the
- * current routes. */
-void envoy_add_cluster_version(const struct envoy_poll *poll, struct buf *version);
+ * current routes. Returns true if there can be such clusters. */
+bool envoy_add_cluster_version(const struct envoy_poll *poll, struct buf *version);
 
 enum envoy_route_step {
     ENVOY_UPDATE,     /* Envoy accepts the routes once it has their clusters */

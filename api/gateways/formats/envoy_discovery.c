@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "api/endpoints/common.h"
+#include "api/gateways/backend_cache.h"
 #include "api/gateways/formats/envoy.h"
 #include "api/gateways/formats/envoy_names.h"
 #include "api/gateways/formats/handlers.h"
@@ -331,6 +332,31 @@ static bool discovery_has_peers(struct api_req *r)
     return table == NULL || table->has_peers;
 }
 
+/* Returns the end of a version whose resources depend only on the state that @cached describes. */
+static struct slice discovery_state_suffix(struct api_req *r, struct backend_summary cached)
+{
+    return slice_str(handler_printf(r, "-state%016llx", (unsigned long long)cached.hash));
+}
+
+static bool discovery_has_state(struct api_req *r,
+                                struct slice version,
+                                struct backend_summary cached)
+{
+    const struct slice suffix = discovery_state_suffix(r, cached);
+    return version.len > suffix.len &&
+           slice_eq(slice_from(version, version.len - suffix.len), suffix);
+}
+
+/* Returns true if Envoy, which has the version @current, needs no response. Versions with a state
+ * can differ in their index. */
+static bool discovery_is_current(struct slice current, struct slice version)
+{
+    return slice_eq(current, version) ||
+           (slice_eq(slice_from(current, slice_digits(current).len),
+                     slice_from(version, slice_digits(version).len)) &&
+            memmem(version.p, version.len, "-state", strlen("-state")) != NULL);
+}
+
 /* The version changes with the routes and the listed instances. It also changes with the build,
  * which can render the same state differently. */
 static struct slice discovery_version_of(struct api_req *r, const struct resource_type *type)
@@ -341,6 +367,7 @@ static struct slice discovery_version_of(struct api_req *r, const struct resourc
     const bool is_for_one =
         api_param(r, "service", &service) && type->format.render == discovery_render_endpoints;
     const bool has_peers = is_for_one && discovery_has_peers(r);
+    bool has_state = resource_type_has_instances(type) && backend_cache_get(r) != NULL;
     if (is_for_one && !has_peers) {
         const uint64_t routes = r->server->has_route_fallback
                                     ? reg_index(r->reader, REG_W_ROUTES, slice_of(NULL, 0))
@@ -366,7 +393,11 @@ static struct slice discovery_version_of(struct api_req *r, const struct resourc
     }
     if (type->format.render == discovery_render_clusters) {
         const struct envoy_poll poll = discovery_poll_of(r);
-        envoy_add_cluster_version(&poll, b);
+        has_state = !envoy_add_cluster_version(&poll, b) && has_state;
+    }
+    if (has_state) {
+        const struct backend_summary cached = backend_cache_summary(r);
+        buf_add_slice(b, cached.is_current ? discovery_state_suffix(r, cached) : SLICE_LIT(""));
     }
     return buf_slice(b);
 }
@@ -401,7 +432,7 @@ static void discovery_render(struct api_req *r, struct buf *out)
     (void)api_param(r, "version", &current);
     struct slice version = discovery_version_of(r, type);
     r->type = "application/json";
-    r->status = slice_eq(current, version) ? 304 : 200;
+    r->status = discovery_is_current(current, version) ? 304 : 200;
     if (r->status == 304) {
         return;
     }
@@ -471,11 +502,16 @@ static void discovery_respond(struct api_req *r)
         discovery_reply(r);
         return;
     }
+    (void)api_param(r, "version", &current);
     if (poll.is_for_clusters) {
+        /* A change without effect leaves Envoy its version, which then stands for a later index. */
+        reg_read_begin(r->reader);
+        const struct backend_summary cached = backend_cache_summary(r);
+        reg_read_end(r->reader);
+        poll.runs = MAX(poll.runs, discovery_has_state(r, current, cached) ? cached.index : 0);
         gateway_poll_note(r, &poll, discovery_reply);
         return;
     }
-    (void)api_param(r, "version", &current);
     reg_read_begin(r->reader);
     const struct slice newest = discovery_version_of(r, type);
     const bool is_current = slice_eq(current, newest) && !discovery_misses_splits(r);

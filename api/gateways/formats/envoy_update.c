@@ -444,16 +444,15 @@ static uint64_t update_now_s(struct api_req *r)
     return (uint64_t)reg_now(r->reader, clock_wall_ns()).clock_ms / 1000;
 }
 
-void envoy_add_cluster_version(const struct envoy_poll *poll, struct buf *version)
+bool envoy_add_cluster_version(const struct envoy_poll *poll, struct buf *version)
 {
     struct reg_reader *reader = poll->r->reader;
     const uint64_t routes = reg_index(reader, REG_W_ROUTES, slice_of(NULL, 0));
-    if (routes > reg_index_before(reader, RETENTION_MS, clock_wall_ns())) {
-        buf_add_str(version, "-recent");
-    }
-    if (poll->running_routes > 0 && poll->running_routes < routes) {
-        buf_add_str(version, "-unconfirmed");
-    }
+    const bool is_recent = routes > reg_index_before(reader, RETENTION_MS, clock_wall_ns());
+    const bool is_unconfirmed = poll->running_routes > 0 && poll->running_routes < routes;
+    buf_add_str(version, is_recent ? "-recent" : "");
+    buf_add_str(version, is_unconfirmed ? "-unconfirmed" : "");
+    return is_recent || is_unconfirmed;
 }
 
 void envoy_render_cluster_update(const struct envoy_poll *poll,

@@ -2,6 +2,7 @@
 #include "api/gateways/formats/formats.h"
 
 #include "api/endpoints/common.h"
+#include "api/gateways/backend_cache.h"
 #include "api/gateways/formats/handlers.h"
 #include "api/gateways/handlers.h"
 #include "api/gateways/route_doubt.h"
@@ -9,6 +10,7 @@
 #include "api/gateways/route_render.h"
 #include "api/gateways/route_zone.h"
 #include "api/gateways/split_state.h"
+#include "base/hash.h"
 #include "registry/query/visibility.h"
 #include "registry/routes/route_admission.h"
 
@@ -116,6 +118,9 @@ static void format_find_resource(struct api_req *r,
     const bool with_instances =
         query->passing || options->is_inline || has_policy || listed != NULL;
     res->content_type = format->content_type;
+    if (options->is_inline) {
+        (void)backend_cache_get(r); /* route_resource() and the plan use it */
+    }
     route_resource(r, res, with_instances);
     if (options->has_zone ||
         ((format->flags & FORMAT_REPORTS_ZONE) != 0 && route_zone_is_possible(r))) {
@@ -183,9 +188,32 @@ void routes_render_find(struct api_req *r, struct api_resource *res)
     }
 }
 
+/* Returns a hash of the inputs of the configuration apart from the URL, or an empty slice. */
+static struct slice format_input_hash(struct api_req *r, const struct route_format *format)
+{
+    const struct backend_summary cached = backend_cache_summary(r);
+    if (!cached.is_current || route_format_has(format, FORMAT_NO_GATEWAY)) {
+        return slice_of(NULL, 0);
+    }
+    /* Another server, or a restarted one, can have other settings. */
+    uint64_t hash = hash64(cached.hash + (uint64_t)cached.origin_ns, r->tail);
+    hash = hash64_mix(hash + (r->acl != NULL ? acl_hash(r->acl) : 0));
+    hash = route_zone_is_possible(r) ? hash64(hash, api_caller_zone(r)) : hash;
+    return slice_str(handler_printf(r, "%016llx", (unsigned long long)hash));
+}
+
 void routes_render_render(struct api_req *r, struct buf *out)
 {
-    route_render(r, format_find(r->tail), route_table(r), out);
+    const struct route_format *format = format_find(r->tail);
+    struct slice known;
+    const bool wants_hash = api_param(r, "known_hash", &known);
+    const struct slice hash = wants_hash ? format_input_hash(r, format) : slice_of(NULL, 0);
+    if (hash.len > 0) {
+        api_set_header(r, "X-Consul-ContentHash", hash);
+    }
+    if (hash.len == 0 || !slice_eq(hash, known)) {
+        route_render(r, format, route_table(r), out);
+    }
 }
 
 static void format_render_swapped(struct api_req *r, struct buf *out)

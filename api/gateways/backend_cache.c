@@ -1,0 +1,353 @@
+/* An update creates a new cache, which shares the unchanged services with the previous one. A loop
+ * and its thread for long reads can do that at the same time, and the newer result stays. */
+#include "api/gateways/backend_cache.h"
+
+#include <pthread.h>
+
+#include "api/gateways/route_address.h"
+#include "api/gateways/route_table.h"
+#include "api/gateways/split_state.h"
+#include "base/clock.h"
+#include "base/hash.h"
+#include "base/hash_map.h"
+#include "base/vector.h"
+#include "registry/catalog/service_names.h"
+#include "registry/core/history_read.h"
+
+/* The backends of the routes that select the same instances. */
+struct cached_list {
+    struct slice subset, port, pool;
+    bool is_partial;
+    struct backend_list list;
+    struct buf backends, texts; /* they own the memory of the other members */
+};
+
+struct cached_service {
+    atomic_uint refs;
+    uint64_t index, routes_hash;
+    bool has_restrictions;
+    uint64_t hash;
+    VECTOR(struct cached_list) lists;
+    size_t name_len;
+    char name[];
+};
+
+struct backend_cache {
+    atomic_uint refs;
+    uint64_t read_index, routes_index, restored_index;
+    struct backend_summary summary;
+    VECTOR(struct cached_service *) services;
+    struct hash_map positions; /* by the hash of the name */
+};
+
+static pthread_mutex_t slots_lock = PTHREAD_MUTEX_INITIALIZER;
+
+/* ---- lists ---- */
+
+static struct backend_list list_read(struct reg_reader *reader,
+                                     struct route_backends *walk,
+                                     const struct reg_route *route,
+                                     struct buf *backends)
+{
+    struct backend_list list = {.n = 0};
+    struct route_backend backend;
+    route_backends_begin(walk, reader, route);
+    while (route_backends_next(walk, &backend)) {
+        if (route_backend_is_reachable(&backend)) {
+            buf_add(backends, &backend, sizeof backend);
+        } else {
+            list.has_unreachable = true;
+        }
+    }
+    route_backends_end(walk);
+    list.backends = (const struct route_backend *)(const void *)backends->p;
+    list.n = (unsigned)(backends->len / sizeof backend);
+    list.has_withheld = walk->n_withheld > 0;
+    return list;
+}
+
+/* Calls @visit for each text of @c. A new slice in struct route_backend must be added here. */
+static void list_each_text(struct cached_list *c, void (*visit)(struct slice *, void *), void *arg)
+{
+    struct route_backend *backends = (struct route_backend *)(void *)c->backends.p;
+    visit(&c->subset, arg);
+    visit(&c->port, arg);
+    visit(&c->pool, arg);
+    for (struct route_backend *b = backends; c->list.n > 0 && b < backends + c->list.n; b++) {
+        struct slice *const texts[] = {&b->id, &b->node, &b->address, &b->tags.raw, &b->zone};
+        for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+            visit(texts[i], arg);
+        }
+    }
+}
+
+static void list_copy_text(struct slice *text, void *texts)
+{
+    buf_put_bytes(texts, *text);
+}
+
+static void list_use_copy(struct slice *text, void *copies)
+{
+    *text = rd_bytes(copies);
+}
+
+/* The other members of a backend come from its registration, which the service's hash covers. */
+static uint64_t list_hash(const struct cached_list *c)
+{
+    uint64_t hash = hash64(HASH64_INIT, buf_slice(&c->texts));
+    for (unsigned i = 0; i < c->list.n; i++) {
+        const struct route_backend *b = &c->list.backends[i];
+        hash = hash64_mix(hash + ((uint64_t)b->warm_step << 32) + (uint32_t)b->weight);
+    }
+    return hash64_step(hash64_step(hash, c->list.has_unreachable), c->list.has_withheld);
+}
+
+/* ---- services ---- */
+
+static const struct backend_list *service_find_list(const struct cached_service *service,
+                                                    const struct reg_route *route)
+{
+    for (size_t i = 0; i < service->lists.len; i++) {
+        const struct cached_list *c = &service->lists.items[i];
+        if (slice_eq(c->subset, route->subset) && slice_eq(c->port, route->port) &&
+            c->is_partial == route->is_partial &&
+            (!c->is_partial || slice_eq(c->pool, route->pool))) {
+            return &c->list;
+        }
+    }
+    return NULL;
+}
+
+static void service_unref(struct cached_service *service)
+{
+    if (atomic_fetch_sub(&service->refs, 1) == 1) {
+        for (size_t i = 0; i < service->lists.len; i++) {
+            buf_fini(&service->lists.items[i].backends);
+            buf_fini(&service->lists.items[i].texts);
+        }
+        vector_fini(&service->lists);
+        free(service);
+    }
+}
+
+/* Returns false if memory is exhausted. */
+static bool service_add_list(struct cached_service *service,
+                             struct reg_reader *reader,
+                             const struct reg_route *route)
+{
+    const struct cached_list empty = {route->subset, route->port, route->pool,
+                                      .is_partial = route->is_partial};
+    struct route_backends walk = {.with_zones = true};
+    if (!vector_push(&service->lists, &empty)) {
+        return false;
+    }
+    struct cached_list *c = &service->lists.items[service->lists.len - 1];
+    c->list = list_read(reader, &walk, route, &c->backends);
+    list_each_text(c, list_copy_text, &c->texts);
+    struct rd copies = rd_of(buf_slice(&c->texts));
+    list_each_text(c, list_use_copy, &copies);
+    service->hash += list_hash(c);
+    return buf_ok(&c->backends) && buf_ok(&c->texts);
+}
+
+/* The admission can change without any index. */
+static uint64_t service_routes_hash(struct reg_reader *reader, struct slice name)
+{
+    const struct route_admission admission = route_admission_read(reader, name);
+    const uint64_t index = reg_index(reader, REG_W_SERVICE_ROUTES, name);
+    return hash64(hash64_mix(2 * index + admission.has_list), admission.hashes);
+}
+
+/* Returns a service with one reference, or NULL without memory. */
+static struct cached_service *service_read(struct reg_reader *reader, struct slice name)
+{
+    struct cached_service *service = calloc(1, sizeof *service + name.len);
+    if (service == NULL) {
+        return NULL;
+    }
+    atomic_init(&service->refs, 1);
+    service->index = reg_index(reader, REG_W_SERVICE, name);
+    service->routes_hash = service_routes_hash(reader, name);
+    service->has_restrictions = route_admission_read(reader, name).has_restrictions;
+    service->name_len = name.len;
+    memcpy(service->name, name.p, name.len);
+    struct reg_iter it;
+    struct reg_service instance;
+    reg_instances(reader, &it, name); /* the policy and the zone rule read their metadata */
+    while (reg_instances_next(&it, &instance)) {
+        service->hash = hash64_mix(service->hash + instance.modify_index);
+    }
+    reg_iter_end(&it);
+    struct reg_route route;
+    bool ok = true;
+    reg_routes(reader, &it, name);
+    while (ok && reg_routes_next(&it, &route)) {
+        ok = service_find_list(service, &route) != NULL || service_add_list(service, reader, &route);
+    }
+    reg_iter_end(&it);
+    if (!ok) {
+        service_unref(service);
+    }
+    return ok ? service : NULL;
+}
+
+/* ---- the cache ---- */
+
+static struct cached_service *cache_find(const struct backend_cache *cache, struct slice name)
+{
+    const uint64_t *position =
+        cache != NULL ? hash_map_find(&cache->positions, hash64(HASH64_INIT, name)) : NULL;
+    struct cached_service *service = position != NULL ? cache->services.items[*position] : NULL;
+    return service != NULL && slice_eq(slice_of(service->name, service->name_len), name) ? service
+                                                                                         : NULL;
+}
+
+/* Returns false if memory is exhausted. @old may be NULL. */
+static bool cache_add(struct backend_cache *cache,
+                      const struct backend_cache *old,
+                      struct reg_reader *reader,
+                      struct slice name)
+{
+    struct cached_service *service = cache_find(old, name);
+    if (service != NULL && old->restored_index == cache->restored_index &&
+        service->index == reg_index(reader, REG_W_SERVICE, name) &&
+        ((old->routes_index == cache->routes_index && !service->has_restrictions) ||
+         service->routes_hash == service_routes_hash(reader, name))) {
+        (void)atomic_fetch_add(&service->refs, 1); /* the previous count does not matter */
+    } else if ((service = service_read(reader, name)) == NULL) {
+        return false;
+    }
+    if (!vector_push(&cache->services, &service)) {
+        service_unref(service);
+        return false;
+    }
+    cache->summary.index = MAX(cache->summary.index, service->index);
+    cache->summary.hash = hash64_mix(cache->summary.hash + service->hash);
+    (void)hash_map_put(&cache->positions, hash64(HASH64_INIT, name), cache->services.len - 1);
+    return !cache->positions.failed;
+}
+
+/* Returns a cache with one reference, or NULL if memory is exhausted or the read is cut off. */
+static struct backend_cache *cache_read(struct reg_reader *reader,
+                                        const struct route_table *table,
+                                        const struct backend_cache *old)
+{
+    struct backend_cache *cache = calloc(1, sizeof *cache);
+    if (cache == NULL) {
+        return NULL;
+    }
+    atomic_init(&cache->refs, 1);
+    cache->read_index = reg_read_index(reader);
+    cache->routes_index = table->memo->version;
+    cache->restored_index = reg_restored_index(reader);
+    cache->summary.hash = hash64_mix(hash64_mix(cache->routes_index) + cache->restored_index);
+    cache->summary.origin_ns = old != NULL ? old->summary.origin_ns : clock_wall_ns();
+    const struct acl *caller = reg_read_as(reader, NULL);
+    bool ok = true;
+    for (unsigned i = 0; ok && i < table->n_services; i++) {
+        ok = cache_add(cache, old, reader, table->services[i]) && !reg_read_cut(reader);
+    }
+    (void)reg_read_as(reader, caller);
+    if (!ok) {
+        backend_cache_unref(cache);
+    }
+    return ok ? cache : NULL;
+}
+
+struct backend_cache *backend_cache_ref(struct backend_cache *const *slot)
+{
+    pthread_mutex_lock(&slots_lock);
+    struct backend_cache *cache = *slot;
+    if (cache != NULL) {
+        (void)atomic_fetch_add(&cache->refs, 1); /* the previous count does not matter */
+    }
+    pthread_mutex_unlock(&slots_lock);
+    return cache;
+}
+
+void backend_cache_unref(struct backend_cache *cache)
+{
+    if (cache != NULL && atomic_fetch_sub(&cache->refs, 1) == 1) {
+        for (size_t i = 0; i < cache->services.len; i++) {
+            service_unref(cache->services.items[i]);
+        }
+        vector_fini(&cache->services);
+        hash_map_fini(&cache->positions);
+        free(cache);
+    }
+}
+
+static void cache_store(struct backend_cache **slot, struct backend_cache *cache)
+{
+    struct backend_cache *older = backend_cache_ref(&cache);
+    pthread_mutex_lock(&slots_lock);
+    if (*slot == NULL || (*slot)->read_index <= cache->read_index) {
+        older = *slot;
+        *slot = cache;
+    }
+    pthread_mutex_unlock(&slots_lock);
+    backend_cache_unref(older);
+}
+
+static bool cache_is_usable(struct api_req *r)
+{
+    return !reg_read_is_historical(r->reader) && split_sees_all_nodes(r) &&
+           api_value(r, "service").len == 0;
+}
+
+static bool cache_is_current(const struct backend_cache *cache, struct reg_reader *reader)
+{
+    return cache != NULL && cache->read_index == reg_read_index(reader);
+}
+
+static void cache_release(void *cache)
+{
+    backend_cache_unref(cache);
+}
+
+const struct backend_cache *backend_cache_get(struct api_req *r)
+{
+    const struct route_table *table = cache_is_usable(r) ? route_table(r) : NULL;
+    if (table == NULL) {
+        return NULL;
+    }
+    struct backend_cache *cache = backend_cache_ref(table->backends);
+    if (!cache_is_current(cache, r->reader)) {
+        struct backend_cache *old = cache;
+        cache = cache_read(r->reader, table, old);
+        backend_cache_unref(old);
+        if (cache != NULL) {
+            cache_store(table->backends, cache);
+        }
+    }
+    api_at_end(r, cache_release, cache);
+    return cache;
+}
+
+struct backend_summary backend_cache_summary(struct api_req *r)
+{
+    const struct route_table *table = route_table_last(r);
+    struct backend_cache *cache =
+        table != NULL && cache_is_usable(r) ? backend_cache_ref(table->backends) : NULL;
+    struct backend_summary summary = cache != NULL ? cache->summary : (struct backend_summary){0};
+    summary.is_current = cache_is_current(cache, r->reader);
+    backend_cache_unref(cache);
+    return summary;
+}
+
+bool backend_cache_list(const struct backend_cache *cache,
+                        struct api_req *r,
+                        struct route_backends *walk,
+                        const struct reg_route *route,
+                        struct backend_list *out)
+{
+    const struct cached_service *service = cache_find(cache, route->service);
+    const struct backend_list *list = service != NULL ? service_find_list(service, route) : NULL;
+    if (list != NULL && acl_may(r->acl, ACL_SERVICE, route->service, ACL_READ)) {
+        *out = *list;
+        return true;
+    }
+    struct buf *backends = api_buf(r);
+    *out = list_read(r->reader, walk, route, backends);
+    return buf_ok(backends);
+}

@@ -1,0 +1,49 @@
+/* The backends of all services with routes, which each serving loop caches for all gateways.
+ *
+ * An update reads only the services whose health index, routes or admission have changed. The cache
+ * is not filtered by ACLs, and has only the present. Call the functions that take a request inside
+ * a read transaction. Their results live as long as the request. */
+#ifndef API_GATEWAYS_BACKEND_CACHE_H_
+#define API_GATEWAYS_BACKEND_CACHE_H_
+
+#include "api/gateways/route_backend.h"
+
+struct backend_cache; /* immutable */
+
+/* The result of the walk of route_backend.h for one route, with the zones. */
+struct backend_list {
+    const struct route_backend *backends; /* only the reachable ones */
+    unsigned n;
+    bool has_unreachable, has_withheld;
+};
+
+struct backend_summary {
+    uint64_t index; /* the highest of the services */
+    /* Covers the routes, the backends and the registrations. It is equal on all servers, and stays
+     * if a change affects no gateway, such as that of a check's output. */
+    uint64_t hash;
+    int64_t origin_ns; /* when the loop created its first cache */
+    bool is_current; /* it describes the reader's state */
+};
+
+/* Updates and returns the cache. Returns NULL if @r cannot use it, because it reads history or one
+ * service, or may not see all nodes. It also does if route_table() would. */
+const struct backend_cache *backend_cache_get(struct api_req *r);
+/* Describes the last update of the cache, without reading routes or instances. The result is zero
+ * if there is none for @r. */
+struct backend_summary backend_cache_summary(struct api_req *r);
+
+/* Sets @out to the backends of @route, from the store if @cache is NULL or lacks them. @walk is as
+ * for route_backends_begin(). Returns false if memory is exhausted. */
+bool backend_cache_list(const struct backend_cache *cache,
+                        struct api_req *r,
+                        struct route_backends *walk,
+                        const struct reg_route *route,
+                        struct backend_list *out);
+
+/* For route_table.c. The first returns a new reference to the cache in @slot, or NULL. Any thread
+ * may call them. */
+struct backend_cache *backend_cache_ref(struct backend_cache *const *slot);
+void backend_cache_unref(struct backend_cache *cache);
+
+#endif
