@@ -321,6 +321,9 @@ int gateway_plan_build(struct gateway_plan *plan,
         return rc;
     }
     plan_link_routes(plan);
+    if (route_format_has(format, FORMAT_LISTS_LATER)) {
+        return 0;
+    }
     const bool ok = plan_list_backends(plan, r, table) &&
                     (!options->has_admin_layout || !has_policy || route_set_priorities(plan));
     return ok ? 0 : E_NOMEM;

@@ -1,4 +1,4 @@
-/* Lists the instances of a plan's upstreams, with their weights. For gateway_plan.c only. */
+/* Lists the instances of a plan's upstreams, with their weights. */
 #ifndef API_GATEWAYS_PLAN_BACKENDS_H_
 #define API_GATEWAYS_PLAN_BACKENDS_H_
 

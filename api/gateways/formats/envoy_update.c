@@ -15,6 +15,7 @@
 #include "api/endpoints/common.h"
 #include "api/gateways/formats/envoy.h"
 #include "api/gateways/formats/envoy_names.h"
+#include "api/gateways/plan_backends.h"
 #include "api/gateways/reports/gateway_record.h"
 #include "base/clock.h"
 #include "base/hash.h"
@@ -28,7 +29,10 @@ enum {
     UPDATE_S = 5,
     WAIT_S = 15,
     RETENTION_MS = 30000, /* longer than the sum of both */
-    REPLACED_ROUTES_MAX = 50000,
+    CHANGES_MAX = 50000,
+    /* The routes and instances that a poll reads for one service's changes, and for all. */
+    SERVICE_WORK_MAX = 2000,
+    REPLACED_WORK_MAX = 100000,
 };
 
 /* ---- the changes of routes ---- */
@@ -78,7 +82,7 @@ static void route_changes_add(struct route_changes *changes,
 {
     changes->at = last;
     while (last.service.len > 0 && changes->at.index > changes->since &&
-           changes->list.len < REPLACED_ROUTES_MAX && !changes->failed) {
+           changes->list.len < CHANGES_MAX && !changes->failed) {
         const struct route_change change = {changes->at.index, api_copy(changes->r, last.service)};
         changes->failed = !vector_push(&changes->list, &change);
         reg_read_earlier(changes->r->reader, change.index - 1, read_previous, changes);
@@ -199,8 +203,8 @@ struct replaced {
     struct buf records;
     bool has_imports; /* other services may share the routes, so the table has all services */
     const struct route_table *table;
-    struct gateway_plan earlier; /* with the instances at the index `before` */
-    bool has_earlier;
+    struct gateway_plan plan; /* with only the upstreams whose instances are needed next */
+    size_t n_listed;          /* instances that were read */
 };
 
 static void replaced_add_route(struct replaced *old, const struct reg_route *route)
@@ -252,24 +256,15 @@ static void replaced_read_table(void *arg)
     }
 }
 
-/* The endpoint service has only the clusters of current routes, so this plan lists its instances.
- * X-Route-Lossy describes only the current routes too. */
-static bool replaced_build_plan(struct replaced *old, struct gateway_plan *plan)
-{
-    static const struct route_format format = {.name = ""};
-    struct render_options options = old->list->current->options;
-    options.is_inline = true;
-    const bool ok = gateway_plan_build(plan, old->list->r, old->table, &format, &options) == 0;
-    old->list->failed = old->list->failed || !ok;
-    return ok;
-}
-
-static void replaced_read_instances(void *arg)
+static void replaced_list_instances(void *arg)
 {
     struct replaced *old = arg;
-    old->has_earlier = true;
-    if (!replaced_build_plan(old, &old->earlier)) {
-        old->earlier.n_upstreams = 0;
+    if (!plan_list_backends(&old->plan, old->list->r, old->table)) {
+        old->list->failed = true;
+        old->plan.n_upstreams = 0;
+    }
+    for (unsigned i = 0; i < old->plan.n_upstreams; i++) {
+        old->n_listed += old->plan.upstreams[i]->n_backends;
     }
 }
 
@@ -329,27 +324,16 @@ static void replaced_filter(const struct replaced *old, struct planned_upstream 
     u->n_backups = n - u->n_backends;
 }
 
-/* Adds the cluster of @plan at @position, without the instances that came after old->before. */
-static void replaced_add_closed(struct replaced *old, struct gateway_plan *plan, unsigned position)
+/* Adds the cluster of @u, without the instances that came after old->before. */
+static void replaced_add_closed(struct replaced *old, struct planned_upstream *u)
 {
     struct cluster_list *list = old->list;
-    const struct planned_upstream *u = plan->upstreams[position];
-    if (old->change.index == 0) {
-        if (reg_restored_index(list->r->reader) > list->recent) {
-            cluster_list_add_placeholder(list, u, ENVOY_NAME ".restored");
-        }
-        return;
-    }
-    if (!old->has_earlier) {
-        reg_read_earlier(list->r->reader, old->before, replaced_read_instances, old);
-    }
-    for (unsigned i = 0; i < old->earlier.n_upstreams; i++) {
-        if (old->earlier.upstreams[i]->position == u->position) {
-            struct planned_upstream earlier = *old->earlier.upstreams[i];
-            earlier.text = u->text;
-            replaced_filter(old, &earlier);
-            cluster_list_add(list, plan, &earlier);
-        }
+    if (old->change.index > 0) {
+        reg_read_earlier(list->r->reader, old->before, replaced_list_instances, old);
+        replaced_filter(old, u);
+        cluster_list_add(list, &old->plan, u);
+    } else if (reg_restored_index(list->r->reader) > list->recent) {
+        cluster_list_add_placeholder(list, u, ENVOY_NAME ".restored");
     }
 }
 
@@ -364,60 +348,102 @@ static bool replaced_suits_current_instances(const struct replaced *old,
            (u->subset.len == 0 || !route_split_entry(old->list->r->reader, u->service, &split));
 }
 
-/* Adds the clusters of old->table, and frees the members of @old. */
+/* Adds the missing clusters of old->plan. Only their instances are read. */
+static void replaced_add_clusters(struct replaced *old, const struct hash_map *restrictions)
+{
+    struct planned_upstream **all = old->plan.upstreams;
+    const unsigned n = old->plan.n_upstreams;
+    for (unsigned i = 0; i < n && !old->list->failed; i++) {
+        if (hash_map_find(&old->list->names, cluster_key(all[i])) != NULL) {
+            continue;
+        }
+        old->plan.upstreams = &all[i];
+        old->plan.n_upstreams = 1;
+        if (replaced_suits_current_instances(old, restrictions, all[i])) {
+            replaced_list_instances(old);
+            cluster_list_add(old->list, &old->plan, all[i]);
+        } else {
+            replaced_add_closed(old, all[i]);
+        }
+    }
+    old->plan.upstreams = all;
+}
+
+/* Adds the clusters of old->table, and frees the members of @old. The endpoint service has only the
+ * clusters of current routes, so these list their instances. X-Route-Lossy ignores them. */
 static void replaced_finish(struct replaced *old)
 {
+    static const struct route_format format = {.name = "", .flags = FORMAT_LISTS_LATER};
     struct cluster_list *list = old->list;
     struct hash_map restrictions = {0};
-    struct gateway_plan plan = {.format = NULL};
+    struct render_options options = list->current->options;
+    options.is_inline = true;
     envoy_hash_restrictions(list->r, old->table, &restrictions);
-    if (old->table != NULL && replaced_build_plan(old, &plan)) {
-        envoy_name_clusters(list->r, &plan, old->table, &restrictions);
+    if (old->table != NULL) {
+        list->failed = gateway_plan_build(&old->plan, list->r, old->table, &format, &options) != 0 ||
+                       list->failed;
+        envoy_name_clusters(list->r, &old->plan, old->table, &restrictions);
         if (list->has_lost) {
             cluster_list_add_lost(list, old->table, &restrictions,
                                   route_access_check(list->r, old->table, true).lost_places);
         }
-        for (unsigned i = 0; i < plan.n_upstreams; i++) {
-            if (replaced_suits_current_instances(old, &restrictions, plan.upstreams[i])) {
-                cluster_list_add(list, &plan, plan.upstreams[i]);
-            } else if (hash_map_find(&list->names, cluster_key(plan.upstreams[i])) == NULL) {
-                replaced_add_closed(old, &plan, i);
-            }
-        }
-        list->failed = list->failed || !buf_ok(plan.scratch);
+        replaced_add_clusters(old, &restrictions);
+        list->failed = list->failed || !buf_ok(old->plan.scratch);
     }
-    gateway_plan_fini(&plan);
-    gateway_plan_fini(&old->earlier);
+    gateway_plan_fini(&old->plan);
     hash_map_fini(&restrictions);
     route_table_free(old->table);
     buf_fini(&old->records);
 }
 
-static void cluster_list_add_replaced(struct cluster_list *list,
-                                      uint64_t since,
+/* Adds the clusters of the routes before @change, and returns the number of routes and instances
+ * that it has read. */
+static size_t cluster_list_add_change(struct cluster_list *list,
+                                      struct route_change change,
                                       uint64_t running_routes)
 {
     struct reg_reader *reader = list->r->reader;
-    struct route_changes changes = {list->r, .since = since};
-    route_changes_find(&changes);
-    size_t n_routes = 0;
-    for (size_t i = 0; i < changes.list.len && n_routes < REPLACED_ROUTES_MAX; i++) {
-        struct replaced old = {list, .change = changes.list.items[i]};
-        if (i > 0 && route_change_order(&old.change, &changes.list.items[i - 1]) == 0) {
-            continue;
-        }
-        /* A route can have a higher index than the command that has changed it. The index of the
-         * running routes is the end of an entry. */
-        old.before = MAX(reg_index_before_entry(reader, old.change.index),
-                         running_routes < old.change.index ? running_routes : 0);
-        if (list->r->server->settings.route_imports) { /* the service may have become a peer */
-            reg_read_earlier(reader, old.change.index, replaced_read_routes, &old);
-        }
-        reg_read_earlier(reader, old.change.index - 1, replaced_read_table, &old);
-        n_routes += old.table != NULL ? old.table->n : 0;
-        replaced_finish(&old);
+    struct replaced old = {list, .change = change};
+    /* A route can have a higher index than the command that has changed it. The index of the
+     * running routes is the end of an entry. */
+    old.before = MAX(reg_index_before_entry(reader, change.index),
+                     running_routes < change.index ? running_routes : 0);
+    if (list->r->server->settings.route_imports) { /* the service may have become a peer */
+        reg_read_earlier(reader, change.index, replaced_read_routes, &old);
     }
-    list->failed = list->failed || changes.failed;
+    reg_read_earlier(reader, change.index - 1, replaced_read_table, &old);
+    const size_t n_routes = old.table != NULL ? old.table->n : 0;
+    replaced_finish(&old);
+    return n_routes + old.n_listed;
+}
+
+/* Envoy runs the routes that it has confirmed, or newer ones. For each service, this adds the
+ * newest routes up to SERVICE_WORK_MAX, and the confirmed ones in any case. */
+static void cluster_list_add_replaced(struct cluster_list *list, uint64_t since, uint64_t confirmed)
+{
+    struct route_changes changes = {list->r, .since = since};
+    struct hash_map first = {0}; /* by service, the first change that Envoy has not confirmed */
+    struct hash_map work = {0};
+    route_changes_find(&changes);
+    const struct route_change *all = changes.list.items;
+    for (size_t i = 0; i < changes.list.len && all[i].index > confirmed; i++) {
+        (void)hash_map_put(&first, hash64(HASH64_INIT, all[i].service), all[i].index);
+    }
+    for (size_t i = 0, total = 0; i < changes.list.len && total < REPLACED_WORK_MAX; i++) {
+        const uint64_t key = hash64(HASH64_INIT, all[i].service);
+        const uint64_t *unconfirmed = hash_map_find(&first, key);
+        const uint64_t *known = hash_map_find(&work, key);
+        const uint64_t spent = known != NULL ? *known : 0;
+        if ((i == 0 || route_change_order(&all[i], &all[i - 1]) != 0) &&
+            (spent < SERVICE_WORK_MAX || (unconfirmed != NULL && *unconfirmed == all[i].index))) {
+            const size_t cost = cluster_list_add_change(list, all[i], confirmed);
+            (void)hash_map_put(&work, key, spent + cost); /* failures are checked below */
+            total += cost;
+        }
+    }
+    list->failed = list->failed || changes.failed || first.failed || work.failed;
+    hash_map_fini(&first);
+    hash_map_fini(&work);
     vector_fini(&changes.list);
 }
 
