@@ -59,6 +59,13 @@ enum envoy_route_step envoy_next_route_step(struct api_req *r,
                                             struct slice current,
                                             struct slice *version);
 
+/* Writes the cluster of @u as an element of a response, after the clusters that it aggregates. The
+ * name of the first of those has this suffix. */
+#define ENVOY_ALL_INSTANCES "/all"
+void envoy_put_cluster_resources(struct gateway_plan *plan,
+                                 struct json *j,
+                                 const struct planned_upstream *u);
+
 /* The next functions write members of the open object. */
 
 /* The listener polls for the route table with @delay, or contains the table if that is NULL. */

@@ -2,10 +2,22 @@
  *
  * A cluster normally contains its instances. With endpoints=discovery, Envoy polls the instances of
  * each cluster once a second. That keeps connections open when other instances change, but is
- * expensive for many clusters. */
+ * expensive for many clusters.
+ *
+ * A changed cluster forgets its resolved addresses, and stays empty while DNS is down. A polled
+ * cluster with host names is therefore an aggregate, which uses its first member that has hosts:
+ *
+ *     web@rollcall/all             all instances, with their weights
+ *     web@rollcall/ADDRESS:PORT    one standby cluster for each instance, which never changes
+ *
+ * Each standby cluster claims to be 1% healthy, so Envoy divides the requests among them. */
 #include "api/gateways/formats/envoy.h"
 
 #include "base/net/ip.h"
+
+enum { STANDBY_CLUSTERS_MAX = 100 }; /* further ones would get no requests */
+
+enum cluster_role { CLUSTER_PLAIN, CLUSTER_STANDBY, CLUSTER_AGGREGATE };
 
 struct buf *envoy_cluster_name(const struct gateway_plan *plan, const struct planned_upstream *u)
 {
@@ -79,7 +91,8 @@ static void envoy_put_localities(const struct gateway_plan *plan,
 
 static void envoy_put_load_assignment(const struct gateway_plan *plan,
                                       struct json *j,
-                                      const struct planned_upstream *u)
+                                      const struct planned_upstream *u,
+                                      enum cluster_role role)
 {
     if (format_has_host_names(u)) {
         json_emit(j, "type:'STRICT_DNS',dns_lookup_family:'V4_PREFERRED'");
@@ -87,6 +100,9 @@ static void envoy_put_load_assignment(const struct gateway_plan *plan,
         json_emit(j, "type:'STATIC'");
     }
     json_emit(j, "load_assignment:{cluster_name:?", J(envoy_cluster_name(plan, u)));
+    if (role == CLUSTER_STANDBY) {
+        json_emit(j, "policy:{overprovisioning_factor:1}");
+    }
     if (envoy_uses_localities(u)) {
         envoy_put_localities(plan, j, u);
     } else {
@@ -117,14 +133,26 @@ static void envoy_put_tls(struct gateway_plan *plan,
     json_emit(j, "}}");
 }
 
-void envoy_put_cluster(struct gateway_plan *plan, struct json *j, const struct planned_upstream *u)
+/* The endpoint service omits host names, whose tag would then lose its share. */
+static bool envoy_lists(const struct gateway_plan *plan, const struct planned_upstream *u)
+{
+    return plan->options.is_inline || (u->is_split && format_has_host_names(u));
+}
+
+static void envoy_put_cluster_as(struct gateway_plan *plan,
+                              struct json *j,
+                              const struct planned_upstream *u,
+                              enum cluster_role role)
 {
     /* The default thresholds of 1024 would reject requests while others wait for events. */
     json_emit(j,
-              "name:?,alt_stat_name:?,connect_timeout:'5s',circuit_breakers:{thresholds:[{"
+              "name:?,connect_timeout:'5s',circuit_breakers:{thresholds:[{"
               "max_connections:1000000,max_pending_requests:1000000,max_requests:1000000,"
               "max_retries:1000}]}",
-              J(envoy_cluster_name(plan, u)), J(u->name));
+              J(envoy_cluster_name(plan, u)));
+    buf_printf(format_scratch(plan), "%.*s%s", SLICE_ARGS(u->name),
+               role == CLUSTER_STANDBY ? "@standby" : "");
+    json_emit(j, "alt_stat_name:?", J(plan->scratch));
     if (u->zoned) {
         /* Envoy uses priority 1 only when endpoints of priority 0 are unhealthy. This ejects an
          * endpoint that cannot be reached, but never one that responds with errors. */
@@ -142,9 +170,10 @@ void envoy_put_cluster(struct gateway_plan *plan, struct json *j, const struct p
         }
         json_obj_end(j);
     }
-    /* The endpoint service omits host names, whose tag would then lose its share. */
-    if (plan->options.is_inline || (u->is_split && format_has_host_names(u))) {
-        envoy_put_load_assignment(plan, j, u);
+    if (role == CLUSTER_AGGREGATE) {
+        json_emit(j, "lb_policy:'CLUSTER_PROVIDED'");
+    } else if (role == CLUSTER_STANDBY || envoy_lists(plan, u)) {
+        envoy_put_load_assignment(plan, j, u, role);
     } else {
         json_emit(j, "type:'EDS',eds_cluster_config:{eds_config:");
         envoy_put_config_source(j, "1s");
@@ -160,4 +189,61 @@ void envoy_put_cluster(struct gateway_plan *plan, struct json *j, const struct p
     if (u->scheme == ROUTE_HTTPS) {
         envoy_put_tls(plan, j, u);
     }
+}
+
+void envoy_put_cluster(struct gateway_plan *plan, struct json *j, const struct planned_upstream *u)
+{
+    envoy_put_cluster_as(plan, j, u, CLUSTER_PLAIN);
+}
+
+/* Writes a resource, and leaves its object open. */
+static void envoy_begin_resource(struct gateway_plan *plan,
+                                 struct json *j,
+                                 const struct planned_upstream *u,
+                                 enum cluster_role role)
+{
+    json_emit(j, "{@type:?", J(ENVOY_CLUSTER));
+    envoy_put_cluster_as(plan, j, u, role);
+}
+
+void envoy_put_cluster_resources(struct gateway_plan *plan,
+                                 struct json *j,
+                                 const struct planned_upstream *u)
+{
+    /* An aggregate would keep the last retry from reaching another zone. */
+    if (u->zoned || !envoy_lists(plan, u) || !format_has_host_names(u)) {
+        envoy_begin_resource(plan, j, u, CLUSTER_PLAIN);
+        json_obj_end(j);
+        return;
+    }
+    unsigned n = u->n_backends;
+    const struct route_backend *unique = format_merge_backends(plan, u->backends, &n);
+    n = MIN(n, (unsigned)STANDBY_CLUSTERS_MAX);
+    struct planned_upstream *members = gateway_plan_alloc(plan, (n + 1) * sizeof *members);
+    for (unsigned i = 0; i <= n; i++) {
+        struct route_backend backend = {.weight = 1};
+        struct buf *suffix = format_scratch(plan);
+        members[i] = *u;
+        buf_printf(suffix, "%.*s%s", SLICE_ARGS(u->text), i == 0 ? ENVOY_ALL_INSTANCES : "/");
+        if (i > 0) {
+            backend.address = unique[i - 1].address;
+            backend.port = unique[i - 1].port;
+            format_add_address(suffix, &backend);
+            members[i].backends = &backend;
+            members[i].n_backends = 1;
+            members[i].is_split = false;
+        }
+        members[i].text = api_copy(plan->request, buf_slice(suffix));
+        envoy_begin_resource(plan, j, &members[i], i == 0 ? CLUSTER_PLAIN : CLUSTER_STANDBY);
+        json_obj_end(j);
+    }
+    struct planned_upstream aggregate = *u;
+    aggregate.n_backends = 0;
+    envoy_begin_resource(plan, j, &aggregate, CLUSTER_AGGREGATE);
+    json_emit(j, "cluster_type:{name:'envoy.clusters.aggregate',typed_config:{@type:?,clusters:[",
+              J(ENVOY_TYPE("extensions.clusters.aggregate.v3.ClusterConfig")));
+    for (unsigned i = 0; i <= n; i++) {
+        json_emit(j, "?", J(envoy_cluster_name(plan, &members[i])));
+    }
+    json_emit(j, "]}}}");
 }

@@ -157,8 +157,12 @@ static void cluster_list_add_placeholder(struct cluster_list *list,
 {
     if (hash_map_find(&list->names, cluster_key(u)) == NULL) {
         (void)hash_map_put(&list->names, cluster_key(u), true); /* see `failed` */
-        json_emit(&list->json, "{@type:?,name:?,cluster_type:{name:?}}", J(ENVOY_CLUSTER),
-                  J(envoy_cluster_name(list->current, u)), J(type));
+        struct buf *name = envoy_cluster_name(list->current, u);
+        for (int i = 0; i < 2; i++) { /* the cluster may be an aggregate */
+            json_emit(&list->json, "{@type:?,name:?,cluster_type:{name:?}}", J(ENVOY_CLUSTER),
+                      J(name), J(type));
+            buf_add_str(name, ENVOY_ALL_INSTANCES);
+        }
     }
 }
 
@@ -187,9 +191,7 @@ static void cluster_list_add(struct cluster_list *list,
     if (hash_map_find(&list->names, cluster_key(u)) == NULL &&
         (plan == list->current || u->n_backends > 0)) {
         (void)hash_map_put(&list->names, cluster_key(u), false); /* see `failed` */
-        json_emit(&list->json, "{@type:?", J(ENVOY_CLUSTER));
-        envoy_put_cluster(plan, &list->json, u);
-        json_obj_end(&list->json);
+        envoy_put_cluster_resources(plan, &list->json, u);
     }
 }
 
