@@ -26,7 +26,8 @@ struct cached_service {
     atomic_uint refs;
     uint64_t index, routes_hash;
     bool has_restrictions;
-    uint64_t hash;
+    uint64_t hash, names_hash;
+    size_t n_instances;
     VECTOR(struct cached_list) lists;
     size_t name_len;
     char name[];
@@ -175,7 +176,11 @@ static struct cached_service *service_read(struct reg_reader *reader, struct sli
     struct reg_service instance;
     reg_instances(reader, &it, name); /* the policy and the zone rule read their metadata */
     while (reg_instances_next(&it, &instance)) {
-        service->hash = hash64_mix(service->hash + instance.modify_index);
+        struct reg_node node;
+        service->hash = hash64_mix(service->hash + instance.modify_index) +
+                        (reg_node_find(reader, instance.node, &node) ? node.modify_index : 0);
+        service->names_hash += hash64_mix(hash64(HASH64_INIT, instance.node));
+        service->n_instances++;
     }
     reg_iter_end(&it);
     struct reg_route route;
@@ -223,6 +228,8 @@ static bool cache_add(struct backend_cache *cache,
     }
     cache->summary.index = MAX(cache->summary.index, service->index);
     cache->summary.hash = hash64_mix(cache->summary.hash + service->hash);
+    cache->summary.names_hash += service->names_hash;
+    cache->summary.n_instances += service->n_instances;
     (void)hash_map_put(&cache->positions, hash64(HASH64_INIT, name), cache->services.len - 1);
     return !cache->positions.failed;
 }
@@ -241,6 +248,7 @@ static struct backend_cache *cache_read(struct reg_reader *reader,
     cache->routes_index = table->memo->version;
     cache->restored_index = reg_restored_index(reader);
     cache->summary.hash = hash64_mix(hash64_mix(cache->routes_index) + cache->restored_index);
+    cache->summary.names_hash = cache->summary.hash;
     cache->summary.origin_ns = old != NULL ? old->summary.origin_ns : clock_wall_ns();
     const struct acl *caller = reg_read_as(reader, NULL);
     bool ok = true;

@@ -19,9 +19,11 @@ struct backend_list {
 
 struct backend_summary {
     uint64_t index; /* the highest of the services */
-    /* Covers the routes, the backends and the registrations. It is equal on all servers, and stays
+    /* Covers the routes, the backends, all instances and their nodes. It is equal on all servers, and stays
      * if a change affects no gateway, such as that of a check's output. */
     uint64_t hash;
+    uint64_t names_hash; /* covers only the routes, and the nodes of their instances */
+    size_t n_instances;
     int64_t origin_ns; /* when the loop created its first cache */
     bool is_current; /* it describes the reader's state */
 };

@@ -11,5 +11,8 @@ void route_render(struct api_req *r,
                   const struct route_format *format,
                   const struct route_table *table,
                   struct buf *out);
+/* Does the same for the current routes. If the configuration is large, equal requests of other
+ * gateways share it, so it must not depend on `user` in @format. */
+void route_render_shared(struct api_req *r, const struct route_format *format, struct buf *out);
 
 #endif

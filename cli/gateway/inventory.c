@@ -145,17 +145,20 @@ int inventory_check(struct inventory *inventory,
                              .index = rendering->index,
                              .hash = hash64(HASH64_INIT, buf_slice(&rendering->body)),
                              .filtered = rendering->rights.filtered[0] != '\0'};
+    const char *names = strchr(rendering->hash, '-'); /* the server's hash of them, if it has one */
+    next.names_hash = names != NULL ? hash64(HASH64_INIT, slice_str(names)) : next.hash;
     const uint64_t now_ms = clock_mono_ms();
     const bool changed = next.hash != inventory->hash;
     const bool suspect = next.filtered || inventory->filtered || next.index < inventory->index;
     const bool due = inventory->refresh_ms != 0 && now_ms >= inventory->refresh_ms;
     if (!due && inventory->loss == LOST_NOTHING &&
         !(changed && (suspect || json_object_size(inventory->services) == 0))) {
-        if (changed && inventory->refresh_ms == 0) {
+        if (next.names_hash != inventory->names_hash && inventory->refresh_ms == 0) {
             inventory->refresh_ms = now_ms + (INVENTORY_DELAY_S * 1000ULL);
         }
         inventory->index = next.index;
         inventory->hash = next.hash;
+        inventory->names_hash = next.names_hash;
         inventory->was_refreshed = false;
         return 0;
     }

@@ -23,7 +23,7 @@ struct inventory {
     bool was_refreshed;       /* the last check has read them */
     json_t *services, *nodes; /* sets of names, including the lost ones */
     /* Private. */
-    uint64_t index, hash; /* of the previous rendering */
+    uint64_t index, hash, names_hash; /* of the previous rendering */
     bool filtered;        /* ACLs hid a part of that rendering */
     bool recovering;      /* the previous check found that the cause of the loss is gone */
 };

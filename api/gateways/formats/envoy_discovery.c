@@ -466,7 +466,11 @@ static void discovery_render(struct api_req *r, struct buf *out)
     envoy_hash_restrictions(r, route_table(r), &poll.restrictions);
     format.user = &poll;
     json_emit(&j, "{version_info:?,type_url:?,resources:[", J(version), J(type->type_url));
-    if (step != ENVOY_START_WAIT) {
+    if (format.render == discovery_render_clusters &&
+        running >= reg_index(r->reader, REG_W_ROUTES, slice_of(NULL, 0)) &&
+        discovery_has_state(r, version, backend_cache_summary(r))) {
+        route_render_shared(r, &format, out); /* there are no replaced clusters */
+    } else if (step != ENVOY_START_WAIT) {
         route_render(r, &format, route_table(r), out);
     }
     json_emit(&j, "]}");

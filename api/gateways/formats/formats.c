@@ -1,6 +1,8 @@
 /* The table of formats, and the endpoints that use it. */
 #include "api/gateways/formats/formats.h"
 
+#include <inttypes.h>
+
 #include "api/endpoints/common.h"
 #include "api/gateways/backend_cache.h"
 #include "api/gateways/formats/handlers.h"
@@ -188,31 +190,32 @@ void routes_render_find(struct api_req *r, struct api_resource *res)
     }
 }
 
-/* Returns a hash of the inputs of the configuration apart from the URL, or an empty slice. */
-static struct slice format_input_hash(struct api_req *r, const struct route_format *format)
+/* Returns a hash of the inputs of the configuration apart from the query, or an empty slice. Its
+ * part after "-" covers only the names of the services and nodes. */
+static struct slice format_input_hash(struct api_req *r)
 {
     const struct backend_summary cached = backend_cache_summary(r);
-    if (!cached.is_current || route_format_has(format, FORMAT_NO_GATEWAY)) {
+    if (!cached.is_current) {
         return slice_of(NULL, 0);
     }
+    const uint64_t rights = r->acl != NULL ? acl_hash(r->acl) : 0;
     /* Another server, or a restarted one, can have other settings. */
-    uint64_t hash = hash64(cached.hash + (uint64_t)cached.origin_ns, r->tail);
-    hash = hash64_mix(hash + (r->acl != NULL ? acl_hash(r->acl) : 0));
+    uint64_t hash = hash64(cached.hash + rights + (uint64_t)cached.origin_ns, r->tail);
     hash = route_zone_is_possible(r) ? hash64(hash, api_caller_zone(r)) : hash;
-    return slice_str(handler_printf(r, "%016llx", (unsigned long long)hash));
+    return slice_str(handler_printf(r, "%" PRIx64 "-%" PRIx32, hash >> 8, /* HTTP_HASH_SIZE */
+                                    (uint32_t)(cached.names_hash + rights)));
 }
 
 void routes_render_render(struct api_req *r, struct buf *out)
 {
-    const struct route_format *format = format_find(r->tail);
     struct slice known;
     const bool wants_hash = api_param(r, "known_hash", &known);
-    const struct slice hash = wants_hash ? format_input_hash(r, format) : slice_of(NULL, 0);
+    const struct slice hash = wants_hash ? format_input_hash(r) : slice_of(NULL, 0);
     if (hash.len > 0) {
         api_set_header(r, "X-Consul-ContentHash", hash);
     }
     if (hash.len == 0 || !slice_eq(hash, known)) {
-        route_render(r, format, route_table(r), out);
+        route_render_shared(r, format_find(r->tail), out);
     }
 }
 

@@ -141,9 +141,10 @@ static void nginx_add_servers(struct gateway_plan *plan,
         const struct route_backend *backend = &u->backends[i];
         buf_add_slice(out, SLICE_LIT("    server "));
         format_add_address(out, backend);
-        buf_printf(out, " weight=%u max_fails=0%s;%s\n", route_backend_weight(backend),
-                   i < u->n_backends ? "" : " backup",
-                   ip_version(backend->address) != 0 ? "" : " # name");
+        buf_add_slice(out, SLICE_LIT(" weight="));
+        buf_add_u64(out, route_backend_weight(backend));
+        buf_add_str(out, i < u->n_backends ? " max_fails=0;" : " max_fails=0 backup;");
+        buf_add_str(out, ip_version(backend->address) != 0 ? "\n" : " # name\n");
     }
     if (u->n_backends == 0 && gateway_plan_lists(plan, u)) {
         buf_add_slice(out, SLICE_LIT("    server 127.0.0.1:1 down; # no instance passes\n"));

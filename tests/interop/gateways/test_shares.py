@@ -42,6 +42,17 @@ def register(node, tag, port, weight=1, address="127.0.0.1"):
     node.put("/v1/agent/service/register", body)
 
 
+def resolver_config(node):
+    """Return the setting with which Envoy resolves host names at this server."""
+    resolver = {
+        "@type": "type.googleapis.com/"
+        "envoy.extensions.network.dns_resolver.cares.v3.CaresDnsResolverConfig",
+        "resolvers": [{"socket_address": {"address": "127.0.0.1", "port_value": node.dns_port}}],
+    }
+    config = {"name": "envoy.network.dns_resolver.cares", "typed_config": resolver}
+    return f"typed_dns_resolver_config: {json.dumps(config)}"
+
+
 def receivers(gateway, count):
     """Send requests in sequence, and return the names of the instances that received them."""
     names = []
@@ -104,16 +115,52 @@ def test_envoy_divides_the_share_of_a_host_name(
     if is_split:
         node.output("routes", "split", "web", "old=90", "new=10")
     gateway.prepare(node, tmp_path / "gateway")
-    resolver = {
-        "@type": "type.googleapis.com/"
-        "envoy.extensions.network.dns_resolver.cares.v3.CaresDnsResolverConfig",
-        "resolvers": [{"socket_address": {"address": "127.0.0.1", "port_value": node.dns_port}}],
-    }
     config = with_places(envoy_config(gateway), {"{listen:": f"{{endpoints: {endpoints}, listen:"})
-    config += "typed_dns_resolver_config: "
-    config += json.dumps({"name": "envoy.network.dns_resolver.cares", "typed_config": resolver})
-    start_envoy(gateway, config)
+    start_envoy(gateway, config + resolver_config(node))
     until("Envoy listens", lambda: listens(gateway.port))
     until("both instances", lambda: set(receivers(gateway, 20)) == {"old", "new"})
     counts = Counter(receivers(gateway, 1000))
     assert counts.keys() == {"old", "new"} and abs(counts["new"] - 100) <= 10, counts
+
+
+@versions_of(haproxy)
+def test_haproxy_gives_each_route_of_a_shared_backend_its_scopes(gateway, server, tmp_path):
+    node = server()
+    routes = "/a/* scopes=a; /a/b/* scopes=a,b; POST /a/b/c scopes=a,b,c; /d/* scopes=a; /e/*"
+    body = {"Name": "web", "Port": 1, "Meta": {"routes": f"{routes} auth=required"}}
+    node.put("/v1/agent/service/register", body)
+    gateway.prepare(node, tmp_path / "gateway")
+    own = snippet("haproxy", "# /etc/haproxy") + (
+        "defaults echo\n    mode http\n    timeout connect 1s\n    timeout server 1s\n"
+        "    http-request return content-type text/plain lf-string =%[var(txn.rollcall_scopes)]\n"
+        "defaults\n    timeout client 9s\n    timeout connect 1s\n    timeout server 1s\n"
+    )
+    query = f"listen=127.0.0.1:{gateway.port}&auth_by=echo"
+    text = node.request("GET", f"/v1/routes/render/haproxy?{query}").text
+    assert text.count(" from echo\n") == 2
+    gateway.spawn([gateway.program, "-f", gateway.write("haproxy.cfg", own + text)], "out.log")
+    until("HAProxy listens", lambda: listens(gateway.port))
+    expected = {"GET /a/x": "a", "GET /a/b/c": "a b", "POST /a/b/c": "a b c", "GET /d/x": "a"}
+    for line, scopes in (expected | {"GET /e/x": "", "GET //a/%62/x": "a b"}).items():
+        with closing(http.client.HTTPConnection("127.0.0.1", gateway.port, TIMEOUT_S)) as client:
+            client.request(*line.split())
+            assert client.getresponse().read().decode() == f"={scopes}", line
+
+
+@versions_of(envoy)
+def test_envoy_keeps_its_instances_while_their_names_do_not_resolve(
+    gateway, server, service, tmp_path
+):
+    node, resolver = server(), server()
+    resolver.put("/v1/agent/service/register", {"Name": "host", "Address": "127.0.0.1"})
+    for tag in "abc":
+        register(node, tag, service(tag).port, address="host.service.consul")
+    gateway.prepare(node, tmp_path / "gateway")
+    start_envoy(gateway, envoy_config(gateway) + resolver_config(resolver))
+    until("Envoy listens", lambda: listens(gateway.port))
+    until("all instances", lambda: set(receivers(gateway, 30)) == set("abc"))
+    resolver.stop()
+    node.put("/v1/agent/service/deregister/c")
+    seen = []
+    until("the removal", lambda: seen.extend(receivers(gateway, 60)) or "c" not in seen[-60:], 60)
+    assert None not in seen and set(seen[-60:]) == set("ab")

@@ -102,6 +102,9 @@ class Envoy:
             return
         resources = {each["name"]: each for each in response["resources"]}
         assert len(resources) == len(response["resources"])
+        for name, cluster in resources.items():  # an aggregate normally uses its first member
+            if members := cluster.get("cluster_type", {}).get("typed_config", {}).get("clusters"):
+                resources[name] = resources[members[0]]
         self.clusters = {name: self.clusters[name] for name in self.clusters.keys() & resources}
         self.warming = {name: self.warming[name] for name in self.warming.keys() & resources}
         before, self.discovered = self.discovered, set()

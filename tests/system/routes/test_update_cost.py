@@ -1,0 +1,132 @@
+"""The caches and limits that keep updates cheap never give a gateway an outdated configuration."""
+
+import random
+
+import pytest
+
+from tests.bench.cases_routes import fill_routed, routed_instance
+from tests.support.harness import until
+from tests.system.routes.envoy_model import Envoy
+from tests.system.routes.sample_services import register
+from tests.system.routes.watcher import watcher_factory
+
+ROUTES = ("/{0}/*", "/{0}/*; /{0}/admin/* auth=required", "/{0}/*; /{0}/new/* subset=v2")
+# The server does not use its cache for a token that may not see all nodes.
+UNCACHED = """service_prefix "" { policy = "read" }
+node_prefix "" { policy = "read" }
+node "absent" { policy = "deny" }"""
+
+
+def start(node, service, port, routes=ROUTES[0], **fields):
+    check = {"CheckID": str(port), "TTL": "1h", "Status": "passing"}
+    meta = {"route-x": routes.format(service)}
+    register(node, service, port, meta, ID=str(port), Check=check, **fields)
+
+
+def update_check(node, port, status, output=""):
+    return node.request("PUT", f"/v1/agent/check/update/{port}", {"Status": status, "Output": output})
+
+
+def change_something(node, rng):
+    port = rng.randrange(9000, 9006)
+    service, event = "ab"[port % 2], rng.randrange(6)
+    if event == 0:
+        weights = {"Passing": rng.randint(1, 2), "Warning": 1}
+        tags = [rng.choice(["v1", "v2"])]
+        start(node, service, port, rng.choice(ROUTES), Tags=tags, Weights=weights)
+    elif event == 1:
+        share = rng.choice([0, 30, 100])
+        splits = [{"Tag": "v1", "Weight": share}, {"Tag": "v2", "Weight": 100 - share}]
+        node.request("PUT", f"/v1/routes/split/{service}", {"Splits": splits})  # it can be refused
+    elif event == 2:
+        node.put(f"/v1/agent/maintenance?enable={rng.random() < 0.2}")
+    else:
+        update_check(node, port, rng.choice(["passing"] * 3 + ["critical"]), str(rng.random()))
+
+
+def test_cached_configuration_equals_the_uncached_one(server):
+    node, rng = server(acl=True), random.Random(1)
+    token = node.create_token(UNCACHED)
+    for port in range(9000, 9006):
+        start(node, "ab"[port % 2], port, Tags=["v1"])
+    known, text, n_omitted = "none", None, 0
+    for _ in range(200):
+        change_something(node, rng)
+        response = node.request("GET", f"/v1/routes/render/nginx?known_hash={known}")
+        is_omitted = response.headers["X-Consul-ContentHash"] == known
+        assert is_omitted == (response.text == "")
+        known, text = response.headers["X-Consul-ContentHash"], response.text or text
+        n_omitted += is_omitted
+        uncached = node.request("GET", "/v1/routes/render/nginx?known_hash=none", token=token)
+        assert "X-Consul-ContentHash" not in uncached.headers
+        assert text == uncached.text
+        assert response.headers["X-Consul-Index"] == uncached.headers["X-Consul-Index"]
+    assert 20 < n_omitted < 180
+
+
+def test_updater_keeps_its_file_and_reports_the_index_of_a_change_without_effect(server, tmp_path):
+    node = server()
+    start(node, "a", 9000)
+    for watch in watcher_factory(node, tmp_path):
+        watcher = watch("edge", "-check=true", target="nginx", service=None)
+        watcher.wait_text(":9000")
+        before = watcher.text()
+        update_check(node, 9000, "passing", "other")
+        index = int(node.request("GET", "/v1/routes/render/nginx").headers["X-Consul-Index"])
+        until("the report", lambda: node.get("/v1/routes/gateways")[0]["Index"] == index)
+        assert watcher.text() == before
+        start(node, "a", 9001)
+        watcher.wait_text(":9001")
+
+
+def test_envoy_gets_no_clusters_for_a_change_without_effect(server):
+    node = server({"history": {"max_size": 0}})  # no route change is recent
+    start(node, "a", 9000)
+    envoy = Envoy(node)
+    assert envoy.send("/a/x")[0] == [9000]
+    version = envoy.versions["clusters"]
+    update_check(node, 9000, "passing", "other")
+    index = int(node.request("GET", "/v1/routes/render/envoy").headers["X-Consul-Index"])
+
+    def has_reported():
+        envoy.settle()
+        return node.get("/v1/routes/gateways")[0]["Index"] == index
+
+    until("the report", has_reported)
+    assert envoy.versions["clusters"] == version
+    update_check(node, 9000, "critical")
+    envoy.settle()
+    assert envoy.send("/a/x")[0] == []
+
+
+def test_envoy_keeps_the_clusters_of_its_routes_after_many_changes(server):
+    node = server()
+    start(node, "a", 9000)
+    envoy = Envoy(node)
+    for n in range(80):  # together, these versions have over 3,000 routes
+        node.put(f"/v1/routes/service/a/r{n}", f"/a/r{n} scopes=r{n}")
+    envoy.poll("clusters")
+    assert envoy.send("/a/x")[0] == [9000]
+    assert len(envoy.clusters) < 40
+
+
+@pytest.mark.long
+def test_gateways_of_a_large_site_share_only_equal_configurations(server):
+    node = server({"history": {"max_size": 0}}, acl=True)
+    token = node.create_token(UNCACHED)
+    fill_routed(node, 4200)
+    start(node, "a", 9000, "/a/* label.gateway=one timeout=1s")
+    queries = ["nginx?gateway=one", "nginx?gateway=two", "nginx?gateway=three", "haproxy?"]
+    queries += ["haproxy?listen=:1", "caddy?", "prometheus-sd?"]
+    envoys = [Envoy(node, name, gateway=name) for name in ("one", "two", "three")]
+    for status in ("critical", "passing"):
+        node.put("/v1/catalog/register", routed_instance(0, status))
+        for query in queries:
+            path = f"/v1/routes/render/{query}"
+            shared, own = node.request("GET", path), node.request("GET", path, token=token)
+            assert (shared.status, shared.body) == (200, own.body), query
+            assert shared.headers["X-Route-Lossy"] == own.headers["X-Route-Lossy"]
+        for envoy in envoys:
+            envoy.poll("clusters")
+            assert len(envoy.clusters["service-00000000@rollcall"]) == 9 + (status == "passing")
+        assert ["a@rollcall" in each.clusters for each in envoys] == [True, False, False]
