@@ -1,5 +1,5 @@
-/* An update creates a new cache, which shares the unchanged services with the previous one. A loop
- * and its thread for long reads can do that at the same time, and the newer result stays. */
+/* An update creates a new cache, which shares the unchanged services with the previous one. Several
+ * threads can do that at the same time, and the newer result stays. */
 #include "api/gateways/backend_cache.h"
 
 #include <pthread.h>
@@ -37,11 +37,14 @@ struct backend_cache {
     atomic_uint refs;
     uint64_t read_index, routes_index, restored_index;
     struct backend_summary summary;
-    VECTOR(struct cached_service *) services;
-    struct hash_map positions; /* by the hash of the name */
+    const struct reg *store;
+    unsigned n_services;
+    struct cached_service *services[]; /* in the order of the table of routes */
 };
 
-static pthread_mutex_t slots_lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_mutex_t newest_lock = PTHREAD_MUTEX_INITIALIZER;
+static struct backend_cache *newest;
+static unsigned n_holders;
 
 /* ---- lists ---- */
 
@@ -104,6 +107,11 @@ static uint64_t list_hash(const struct cached_list *c)
 }
 
 /* ---- services ---- */
+
+static bool service_is(const struct cached_service *service, struct slice name)
+{
+    return slice_eq(slice_of(service->name, service->name_len), name);
+}
 
 static const struct backend_list *service_find_list(const struct cached_service *service,
                                                     const struct reg_route *route)
@@ -187,7 +195,8 @@ static struct cached_service *service_read(struct reg_reader *reader, struct sli
     bool ok = true;
     reg_routes(reader, &it, name);
     while (ok && reg_routes_next(&it, &route)) {
-        ok = service_find_list(service, &route) != NULL || service_add_list(service, reader, &route);
+        ok =
+            service_find_list(service, &route) != NULL || service_add_list(service, reader, &route);
     }
     reg_iter_end(&it);
     if (!ok) {
@@ -198,52 +207,93 @@ static struct cached_service *service_read(struct reg_reader *reader, struct sli
 
 /* ---- the cache ---- */
 
-static struct cached_service *cache_find(const struct backend_cache *cache, struct slice name)
+static void cache_unref(void *arg)
 {
-    const uint64_t *position =
-        cache != NULL ? hash_map_find(&cache->positions, hash64(HASH64_INIT, name)) : NULL;
-    struct cached_service *service = position != NULL ? cache->services.items[*position] : NULL;
-    return service != NULL && slice_eq(slice_of(service->name, service->name_len), name) ? service
-                                                                                         : NULL;
+    struct backend_cache *cache = arg;
+    if (cache != NULL && atomic_fetch_sub(&cache->refs, 1) == 1) {
+        for (unsigned i = 0; i < cache->n_services; i++) {
+            service_unref(cache->services[i]);
+        }
+        free(cache);
+    }
 }
 
-/* Returns false if memory is exhausted. @old may be NULL. */
-static bool cache_add(struct backend_cache *cache,
-                      const struct backend_cache *old,
-                      struct reg_reader *reader,
-                      struct slice name)
+/* Returns a new reference to the newest cache, or NULL if there is none that @r can use. */
+static struct backend_cache *cache_ref_newest(const struct api_req *r)
 {
-    struct cached_service *service = cache_find(old, name);
-    if (service != NULL && old->restored_index == cache->restored_index &&
-        service->index == reg_index(reader, REG_W_SERVICE, name) &&
-        ((old->routes_index == cache->routes_index && !service->has_restrictions) ||
-         service->routes_hash == service_routes_hash(reader, name))) {
-        (void)atomic_fetch_add(&service->refs, 1); /* the previous count does not matter */
+    pthread_mutex_lock(&newest_lock);
+    struct backend_cache *cache =
+        newest != NULL && newest->store == r->server->store ? newest : NULL;
+    if (cache != NULL) {
+        (void)atomic_fetch_add(&cache->refs, 1); /* the previous count does not matter */
+    }
+    pthread_mutex_unlock(&newest_lock);
+    return cache;
+}
+
+/* Adds the service @name, which @old may have. Returns false if memory is exhausted. */
+static bool cache_add(struct backend_cache *cache,
+                      struct reg_reader *reader,
+                      struct slice name,
+                      struct cached_service *old,
+                      bool has_same_routes)
+{
+    struct cached_service *service = old;
+    if (old != NULL && service_is(old, name) &&
+        old->index == reg_index(reader, REG_W_SERVICE, name) &&
+        ((has_same_routes && !old->has_restrictions) ||
+         old->routes_hash == service_routes_hash(reader, name))) {
+        (void)atomic_fetch_add(&old->refs, 1); /* the previous count does not matter */
     } else if ((service = service_read(reader, name)) == NULL) {
         return false;
     }
-    if (!vector_push(&cache->services, &service)) {
-        service_unref(service);
-        return false;
-    }
+    cache->services[cache->n_services++] = service;
     cache->summary.index = MAX(cache->summary.index, service->index);
     cache->summary.hash = hash64_mix(cache->summary.hash + service->hash);
     cache->summary.names_hash += service->names_hash;
     cache->summary.n_instances += service->n_instances;
-    (void)hash_map_put(&cache->positions, hash64(HASH64_INIT, name), cache->services.len - 1);
-    return !cache->positions.failed;
+    return true;
+}
+
+/* Adds the services of @table. Returns false if memory is exhausted, or the read is cut off. */
+static bool cache_fill(struct backend_cache *cache,
+                       struct reg_reader *reader,
+                       const struct route_table *table,
+                       const struct backend_cache *old)
+{
+    const unsigned n_old =
+        old != NULL && old->restored_index == cache->restored_index ? old->n_services : 0;
+    const bool has_same_routes = n_old > 0 && old->routes_index == cache->routes_index;
+    struct hash_map positions = {0}; /* a missing one only causes a read */
+    for (unsigned i = 0; !has_same_routes && i < n_old; i++) {
+        const struct slice name = slice_of(old->services[i]->name, old->services[i]->name_len);
+        (void)hash_map_put(&positions, hash64(HASH64_INIT, name), i);
+    }
+    bool ok = true;
+    for (uint64_t i = 0; ok && i < table->n_services; i++) {
+        const struct slice name = table->services[i];
+        const uint64_t *at =
+            has_same_routes ? &i : hash_map_find(&positions, hash64(HASH64_INIT, name));
+        struct cached_service *known = at != NULL && *at < n_old ? old->services[*at] : NULL;
+        ok = cache_add(cache, reader, name, known, has_same_routes) && !reg_read_cut(reader);
+    }
+    hash_map_fini(&positions);
+    return ok;
 }
 
 /* Returns a cache with one reference, or NULL if memory is exhausted or the read is cut off. */
-static struct backend_cache *cache_read(struct reg_reader *reader,
+static struct backend_cache *cache_read(struct api_req *r,
                                         const struct route_table *table,
                                         const struct backend_cache *old)
 {
-    struct backend_cache *cache = calloc(1, sizeof *cache);
+    struct reg_reader *reader = r->reader;
+    struct backend_cache *cache =
+        calloc(1, sizeof *cache + table->n_services * sizeof(struct cached_service *));
     if (cache == NULL) {
         return NULL;
     }
     atomic_init(&cache->refs, 1);
+    cache->store = r->server->store;
     cache->read_index = reg_read_index(reader);
     cache->routes_index = table->memo->version;
     cache->restored_index = reg_restored_index(reader);
@@ -251,50 +301,39 @@ static struct backend_cache *cache_read(struct reg_reader *reader,
     cache->summary.names_hash = cache->summary.hash;
     cache->summary.origin_ns = old != NULL ? old->summary.origin_ns : clock_wall_ns();
     const struct acl *caller = reg_read_as(reader, NULL);
-    bool ok = true;
-    for (unsigned i = 0; ok && i < table->n_services; i++) {
-        ok = cache_add(cache, old, reader, table->services[i]) && !reg_read_cut(reader);
-    }
+    const bool ok = cache_fill(cache, reader, table, old);
     (void)reg_read_as(reader, caller);
     if (!ok) {
-        backend_cache_unref(cache);
+        cache_unref(cache);
     }
     return ok ? cache : NULL;
 }
 
-struct backend_cache *backend_cache_ref(struct backend_cache *const *slot)
+/* Keeps the newer of two caches, and returns the reference to the other one. The caller locks. */
+static struct backend_cache *cache_offer(struct backend_cache *cache)
 {
-    pthread_mutex_lock(&slots_lock);
-    struct backend_cache *cache = *slot;
-    if (cache != NULL) {
-        (void)atomic_fetch_add(&cache->refs, 1); /* the previous count does not matter */
+    struct backend_cache *older = newest;
+    if (cache != NULL && older != NULL && older->store == cache->store &&
+        older->read_index > cache->read_index) {
+        return cache;
     }
-    pthread_mutex_unlock(&slots_lock);
-    return cache;
+    newest = cache;
+    return older;
 }
 
-void backend_cache_unref(struct backend_cache *cache)
+void backend_cache_hold(void)
 {
-    if (cache != NULL && atomic_fetch_sub(&cache->refs, 1) == 1) {
-        for (size_t i = 0; i < cache->services.len; i++) {
-            service_unref(cache->services.items[i]);
-        }
-        vector_fini(&cache->services);
-        hash_map_fini(&cache->positions);
-        free(cache);
-    }
+    pthread_mutex_lock(&newest_lock);
+    n_holders++;
+    pthread_mutex_unlock(&newest_lock);
 }
 
-static void cache_store(struct backend_cache **slot, struct backend_cache *cache)
+void backend_cache_release(void)
 {
-    struct backend_cache *older = backend_cache_ref(&cache);
-    pthread_mutex_lock(&slots_lock);
-    if (*slot == NULL || (*slot)->read_index <= cache->read_index) {
-        older = *slot;
-        *slot = cache;
-    }
-    pthread_mutex_unlock(&slots_lock);
-    backend_cache_unref(older);
+    pthread_mutex_lock(&newest_lock);
+    struct backend_cache *last = --n_holders == 0 ? cache_offer(NULL) : NULL;
+    pthread_mutex_unlock(&newest_lock);
+    cache_unref(last);
 }
 
 static bool cache_is_usable(struct api_req *r)
@@ -308,49 +347,51 @@ static bool cache_is_current(const struct backend_cache *cache, struct reg_reade
     return cache != NULL && cache->read_index == reg_read_index(reader);
 }
 
-static void cache_release(void *cache)
-{
-    backend_cache_unref(cache);
-}
-
 const struct backend_cache *backend_cache_get(struct api_req *r)
 {
     const struct route_table *table = cache_is_usable(r) ? route_table(r) : NULL;
     if (table == NULL) {
         return NULL;
     }
-    struct backend_cache *cache = backend_cache_ref(table->backends);
+    struct backend_cache *cache = cache_ref_newest(r);
     if (!cache_is_current(cache, r->reader)) {
         struct backend_cache *old = cache;
-        cache = cache_read(r->reader, table, old);
-        backend_cache_unref(old);
+        cache = cache_read(r, table, old);
+        cache_unref(old);
         if (cache != NULL) {
-            cache_store(table->backends, cache);
+            (void)atomic_fetch_add(&cache->refs, 1); /* the previous count does not matter */
+            pthread_mutex_lock(&newest_lock);
+            old = cache_offer(cache);
+            pthread_mutex_unlock(&newest_lock);
+            cache_unref(old);
         }
     }
-    api_at_end(r, cache_release, cache);
+    api_at_end(r, cache_unref, cache);
     return cache;
 }
 
 struct backend_summary backend_cache_summary(struct api_req *r)
 {
-    const struct route_table *table = route_table_last(r);
-    struct backend_cache *cache =
-        table != NULL && cache_is_usable(r) ? backend_cache_ref(table->backends) : NULL;
+    struct backend_cache *cache = cache_is_usable(r) ? cache_ref_newest(r) : NULL;
     struct backend_summary summary = cache != NULL ? cache->summary : (struct backend_summary){0};
     summary.is_current = cache_is_current(cache, r->reader);
-    backend_cache_unref(cache);
+    cache_unref(cache);
     return summary;
 }
 
 bool backend_cache_list(const struct backend_cache *cache,
                         struct api_req *r,
                         struct route_backends *walk,
-                        const struct reg_route *route,
+                        const struct route_table *table,
+                        unsigned position,
                         struct backend_list *out)
 {
-    const struct cached_service *service = cache_find(cache, route->service);
-    const struct backend_list *list = service != NULL ? service_find_list(service, route) : NULL;
+    const struct reg_route *route = &table->routes[position];
+    const unsigned number = table->service_numbers[position];
+    const struct backend_list *list = cache != NULL && number < cache->n_services &&
+                                              service_is(cache->services[number], route->service)
+                                          ? service_find_list(cache->services[number], route)
+                                          : NULL;
     if (list != NULL && acl_may(r->acl, ACL_SERVICE, route->service, ACL_READ)) {
         *out = *list;
         return true;

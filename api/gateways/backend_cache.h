@@ -1,4 +1,4 @@
-/* The backends of all services with routes, which each serving loop caches for all gateways.
+/* The backends of all services with routes, which the process caches for all gateways.
  *
  * An update reads only the services whose health index, routes or admission have changed. The cache
  * is not filtered by ACLs, and has only the present. Call the functions that take a request inside
@@ -9,6 +9,7 @@
 #include "api/gateways/route_backend.h"
 
 struct backend_cache; /* immutable */
+struct route_table;
 
 /* The result of the walk of route_backend.h for one route, with the zones. */
 struct backend_list {
@@ -19,13 +20,13 @@ struct backend_list {
 
 struct backend_summary {
     uint64_t index; /* the highest of the services */
-    /* Covers the routes, the backends, all instances and their nodes. It is equal on all servers, and stays
-     * if a change affects no gateway, such as that of a check's output. */
+    /* Covers the routes, the backends, all instances and their nodes. It is equal on all servers,
+     * and stays if a change affects no gateway, such as that of a check's output. */
     uint64_t hash;
     uint64_t names_hash; /* covers only the routes, and the nodes of their instances */
     size_t n_instances;
-    int64_t origin_ns; /* when the loop created its first cache */
-    bool is_current; /* it describes the reader's state */
+    int64_t origin_ns; /* when the first cache for this store was created */
+    bool is_current;   /* it describes the reader's state */
 };
 
 /* Updates and returns the cache. Returns NULL if @r cannot use it, because it reads history or one
@@ -35,17 +36,17 @@ const struct backend_cache *backend_cache_get(struct api_req *r);
  * if there is none for @r. */
 struct backend_summary backend_cache_summary(struct api_req *r);
 
-/* Sets @out to the backends of @route, from the store if @cache is NULL or lacks them. @walk is as
- * for route_backends_begin(). Returns false if memory is exhausted. */
+/* Sets @out to the backends of the route at @position, from the store if @cache is NULL or lacks
+ * them. @walk is as for route_backends_begin(). Returns false if memory is exhausted. */
 bool backend_cache_list(const struct backend_cache *cache,
                         struct api_req *r,
                         struct route_backends *walk,
-                        const struct reg_route *route,
+                        const struct route_table *table,
+                        unsigned position,
                         struct backend_list *out);
 
-/* For route_table.c. The first returns a new reference to the cache in @slot, or NULL. Any thread
- * may call them. */
-struct backend_cache *backend_cache_ref(struct backend_cache *const *slot);
-void backend_cache_unref(struct backend_cache *cache);
+/* Each table of routes holds the cache, which is freed with the last one. Any thread. */
+void backend_cache_hold(void);
+void backend_cache_release(void);
 
 #endif

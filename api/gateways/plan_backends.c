@@ -59,7 +59,7 @@ static void lister_add_instances(struct backend_lister *l,
     l->walk.with_zones = u->zoned;
     for (unsigned i = 0, at = u->position; i < l->n_parts; i++, at = l->table->peers[at]) {
         struct backend_list part;
-        if (!backend_cache_list(l->cache, l->r, &l->walk, &l->table->routes[at], &part)) {
+        if (!backend_cache_list(l->cache, l->r, &l->walk, l->table, at, &part)) {
             list->failed = true;
         }
         buf_add(list, part.backends, part.n * sizeof *part.backends);

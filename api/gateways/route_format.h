@@ -11,12 +11,12 @@ enum route_format_flag {
     /* The user's own configuration authenticates. Without this flag, a route that requires
      * authentication is denied, unless there is ?auth_by= or ?unprotected=serve. */
     FORMAT_USER_AUTH = 1 << 1,
-    FORMAT_ADMIN_LAYOUT = 1 << 2, /* it supports ?layout=admin */
-    FORMAT_NO_GATEWAY = 1 << 3,   /* it forwards no requests, so it gets no fallback instances */
-    FORMAT_REPORTS_ZONE = 1 << 4, /* it can report "zone" as lossy without ?zone= */
-    FORMAT_ONE_CLUSTER = 1 << 5,  /* ?service= selects an upstream, and not the gateway's routes */
+    FORMAT_ADMIN_LAYOUT = 1 << 2,  /* it supports ?layout=admin */
+    FORMAT_NO_GATEWAY = 1 << 3,    /* it forwards no requests, so it gets no fallback instances */
+    FORMAT_REPORTS_ZONE = 1 << 4,  /* it can report "zone" as lossy without ?zone= */
+    FORMAT_ONE_CLUSTER = 1 << 5,   /* ?service= selects an upstream, and not the gateway's routes */
     FORMAT_DECODES_SLASH = 1 << 6, /* it matches "%2F" as "/", and applies needs_encoded_slash */
-    FORMAT_LISTS_LATER = 1 << 7 /* the caller lists the instances, with plan_backends.h */
+    FORMAT_LISTS_LATER = 1 << 7    /* the caller lists the instances, with plan_backends.h */
 };
 
 struct route_format {

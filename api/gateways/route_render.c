@@ -65,13 +65,14 @@ static uint64_t shared_request_hash(struct api_req *r, const struct route_table 
 {
     static const char *const ignored[] = {"gateway", "known_hash", "index",
                                           "wait",    "node",       "version"};
-    uint64_t hash = hash64(hash64_mix((uintptr_t)r->server), r->path);
+    uint64_t hash = hash64(HASH64_INIT, r->path);
     for (unsigned i = 0; i < r->n_params; i++) {
         bool matters = true;
         for (size_t k = 0; k < sizeof ignored / sizeof ignored[0]; k++) {
             matters = matters && !slice_is(r->params[i].name, ignored[k]);
         }
-        hash = matters ? hash64_mix(hash + hash64_pair(r->params[i].name, r->params[i].value)) : hash;
+        hash =
+            matters ? hash64_mix(hash + hash64_pair(r->params[i].name, r->params[i].value)) : hash;
     }
     struct route_query query;
     route_query_get(r, &query);
@@ -106,7 +107,7 @@ void route_render_shared(struct api_req *r, const struct route_format *format, s
         out->failed = true; /* the read restarts on a thread */
         return;
     }
-    const uint64_t request = shared_request_hash(r, table);
+    const uint64_t request = shared_request_hash(r, table) + (uint64_t)cached.origin_ns;
     pthread_mutex_lock(&shared_lock);
     struct shared_text *shared = shared_find(request);
     if (shared->request != request || shared->state != cached.hash) {

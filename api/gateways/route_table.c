@@ -28,7 +28,7 @@ struct cached_table {
     struct slice *services;
     struct slice *names;
     struct buf name_texts;
-    struct backend_cache *backends;
+    unsigned *service_numbers;
 };
 
 static void table_free(struct api_memo *memo)
@@ -45,7 +45,8 @@ static void table_free(struct api_memo *memo)
     free(t->services);
     free(t->names);
     buf_fini(&t->name_texts);
-    backend_cache_unref(t->backends);
+    free(t->service_numbers);
+    backend_cache_release();
     free(t);
 }
 
@@ -169,7 +170,10 @@ static bool table_number_places(struct route_table *t,
 static bool table_list_services(struct cached_table *t)
 {
     t->pub.services = t->services = calloc((size_t)t->pub.n_places + 1, sizeof *t->services);
-    if (t->services == NULL) {
+    t->pub.service_numbers = t->service_numbers = calloc((size_t)t->pub.n + 1, sizeof(unsigned));
+    unsigned *of_place = calloc((size_t)t->pub.n_places + 1, sizeof *of_place);
+    if (t->services == NULL || t->service_numbers == NULL || of_place == NULL) {
+        free(of_place);
         return false;
     }
     for (unsigned i = 0; i < t->pub.n; i++) {
@@ -180,7 +184,12 @@ static bool table_list_services(struct cached_table *t)
         if (n == 0 || !slice_eq(t->services[n - 1], t->services[i])) {
             t->services[t->pub.n_services++] = t->services[i];
         }
+        of_place[i] = t->pub.n_services - 1;
     }
+    for (unsigned i = 0; i < t->pub.n; i++) {
+        t->service_numbers[i] = of_place[t->places[i]];
+    }
+    free(of_place);
     return true;
 }
 
@@ -314,7 +323,7 @@ static struct cached_table *table_build(struct api_req *r, const struct route_sw
     atomic_init(&t->memo.refs, 1);
     t->memo.free = table_free;
     t->pub.memo = &t->memo;
-    t->pub.backends = &t->backends;
+    backend_cache_hold();
     struct route_copy copy = {.swap = swap};
     const bool ok = copy_routes(r, &t->pub.claims, &copy) && !reg_read_cut(r->reader) &&
                     buf_ok(&copy.records) && table_sort_routes(t, &copy) && table_name_routes(t) &&
@@ -338,23 +347,15 @@ const struct route_table *route_table(struct api_req *r)
     if (t != NULL && t->memo.version == version && t->purged == purged && t->restored == restored) {
         return &t->pub;
     }
-    const struct cached_table *previous = t;
     t = table_build(r, NULL);
     if (t == NULL) {
         return NULL;
     }
-    t->backends = previous != NULL ? backend_cache_ref(&previous->backends) : NULL;
     t->memo.version = version;
     t->restored = restored;
     t->purged = purged;
     api_memo_set(r, &t->memo);
     return &t->pub;
-}
-
-const struct route_table *route_table_last(const struct api_req *r)
-{
-    struct api_memo *memo = api_memo(r);
-    return memo != NULL ? &container_of(memo, struct cached_table, memo)->pub : NULL;
 }
 
 const struct route_table *route_table_new(struct api_req *r, const struct route_swap *swap)

@@ -31,9 +31,9 @@ struct route_table {
     const uint64_t *place_variants; /* for each route, a hash of its pool and peers, or 0 */
     const struct slice *services;   /* each once, sorted by name */
     unsigned n_services;
-    struct claim_list claims; /* the stored routes, before any swap */
-    struct backend_cache **backends; /* for backend_cache.c; the next table inherits it */
-    struct api_memo *memo;    /* its version is the index of REG_W_ROUTE_USE */
+    const unsigned *service_numbers; /* for each route, its position in @services */
+    struct claim_list claims;        /* the stored routes, before any swap */
+    struct api_memo *memo;           /* its version is the index of REG_W_ROUTE_USE */
 };
 
 /* Returns false if @route is an import and the setting `route_imports` is off. */
@@ -43,9 +43,8 @@ bool route_is_active(const struct api_req *r, const struct reg_route *route);
  * read builds is passed to the loop when the request ends. Returns NULL if memory is exhausted, or
  * if the read exceeds the limit for a loop (registry/core/reader.h) and restarts on a thread. */
 const struct route_table *route_table(struct api_req *r);
-/* Returns the cached table, which can be for another state, or NULL. */
-const struct route_table *route_table_last(const struct api_req *r);
-/* Works like route_table() with the routes of @swap, and without the cache. The caller frees the result. */
+/* Works like route_table() with the routes of @swap, and without the cache. The caller frees the
+ * result. */
 const struct route_table *route_table_new(struct api_req *r, const struct route_swap *swap);
 /* @table may be NULL. */
 void route_table_free(const struct route_table *table);

@@ -24,8 +24,8 @@ struct inventory {
     json_t *services, *nodes; /* sets of names, including the lost ones */
     /* Private. */
     uint64_t index, hash, names_hash; /* of the previous rendering */
-    bool filtered;        /* ACLs hid a part of that rendering */
-    bool recovering;      /* the previous check found that the cause of the loss is gone */
+    bool filtered;                    /* ACLs hid a part of that rendering */
+    bool recovering; /* the previous check found that the cause of the loss is gone */
 };
 
 /* Sets @inventory->loss to what the gateway would lose by applying @rendering. Returns an error if

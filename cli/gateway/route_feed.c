@@ -219,7 +219,8 @@ static int feed_fetch(struct route_feed *feed,
     if (rc != 0) {
         return rc;
     }
-    const bool is_omitted = may_reuse && q->response.body.len == 0 && strcmp(q->response.hash, last->hash) == 0;
+    const bool is_omitted =
+        may_reuse && q->response.body.len == 0 && strcmp(q->response.hash, last->hash) == 0;
     last->index = q->response.index;
     const struct http_answer *from = is_omitted ? last : &q->response;
     struct http_answer *to = is_omitted ? &q->response : last;

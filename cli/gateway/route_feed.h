@@ -79,8 +79,8 @@ struct route_feed {
     bool has_new_split;    /* the updater has yet to get it */
     bool has_accepted;
     struct http_answer last; /* the last configuration, as the server has sent it */
-    struct backoff list;  /* for a list of routes whose failure does not fail the update */
-    struct buf rejection; /* the reason of the last one */
+    struct backoff list;     /* for a list of routes whose failure does not fail the update */
+    struct buf rejection;    /* the reason of the last one */
 };
 
 /* Call route_feed_close() even after an error. */

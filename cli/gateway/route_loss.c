@@ -61,7 +61,7 @@ static bool route_same(const json_t *a, const json_t *b)
 static bool route_has_same_requests(const json_t *a, const json_t *b)
 {
     static const char *const keys[] = {"Path",     "Match",   "Hosts",         "Methods",
-                                             "Priority", "Enabled", "ImportPriority"};
+                                       "Priority", "Enabled", "ImportPriority"};
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
         const json_t *x = json_object_get(a, keys[i]);
         const json_t *y = json_object_get(b, keys[i]);

@@ -140,9 +140,9 @@ static bool envoy_lists(const struct gateway_plan *plan, const struct planned_up
 }
 
 static void envoy_put_cluster_as(struct gateway_plan *plan,
-                              struct json *j,
-                              const struct planned_upstream *u,
-                              enum cluster_role role)
+                                 struct json *j,
+                                 const struct planned_upstream *u,
+                                 enum cluster_role role)
 {
     /* The default thresholds of 1024 would reject requests while others wait for events. */
     json_emit(j,

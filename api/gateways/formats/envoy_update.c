@@ -382,8 +382,9 @@ static void replaced_finish(struct replaced *old)
     options.is_inline = true;
     envoy_hash_restrictions(list->r, old->table, &restrictions);
     if (old->table != NULL) {
-        list->failed = gateway_plan_build(&old->plan, list->r, old->table, &format, &options) != 0 ||
-                       list->failed;
+        list->failed =
+            gateway_plan_build(&old->plan, list->r, old->table, &format, &options) != 0 ||
+            list->failed;
         envoy_name_clusters(list->r, &old->plan, old->table, &restrictions);
         if (list->has_lost) {
             cluster_list_add_lost(list, old->table, &restrictions,
