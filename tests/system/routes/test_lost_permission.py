@@ -125,7 +125,10 @@ def test_running_envoy_keeps_lost_clusters_and_updates_the_rest(node, kind):
         assert len(clusters) == len({cluster["name"] for cluster in clusters})
         assert "10.0.0.4" in response.text
         assert "10.0.0.2" not in response.text and "private" not in response.text
-        return {cluster["name"] for cluster in clusters if "cluster_type" in cluster}
+        names = {cluster["name"] for cluster in clusters if "cluster_type" in cluster}
+        members = {name for name in names if name.endswith("/all")}  # of a possible aggregate
+        assert members == {f"{name}/all" for name in names - members}
+        return names - members
 
     grant = shop_grant(node, kind)
     running = poll().json()["version_info"]
