@@ -158,7 +158,11 @@ def envoys(server, _kind, _folder):
             responses[n] = last if response.status == 304 else response.json()
         return [hash(str(each["resources"])) for each in responses]
 
-    until("no recent route", lambda: update() and "-recent" not in responses[0]["version_info"], 60, 2)
+    def is_settled():
+        update()
+        return "-recent" not in responses[0]["version_info"]
+
+    until("no recent change of routes", is_settled, 60, 2)
     yield update
 
 

@@ -15,7 +15,7 @@ from tests.interop.gateways.variants import VARIANTS, expect
 from tests.support.pki import Pki
 from tests.system.routes.sample_services import register
 
-pytestmark = pytest.mark.release
+pytestmark = [pytest.mark.ci, pytest.mark.release]
 
 SEED = int(os.environ.get("SEED", "1"))
 SCALE = 10

@@ -24,7 +24,7 @@ def start(node, service, port, routes=ROUTES[0], **fields):
 
 
 def update_check(node, port, status, output=""):
-    return node.request("PUT", f"/v1/agent/check/update/{port}", {"Status": status, "Output": output})
+    node.put(f"/v1/agent/check/update/{port}", {"Status": status, "Output": output})
 
 
 def change_something(node, rng):
