@@ -64,19 +64,27 @@ def test_cached_configuration_equals_the_uncached_one(server):
     assert 20 < n_omitted < 180
 
 
-def test_updater_keeps_its_file_and_reports_the_index_of_a_change_without_effect(server, tmp_path):
-    node = server()
+@pytest.fixture
+def node(server):
+    return server()
+
+
+@pytest.fixture
+def watch(node, tmp_path):
+    yield from watcher_factory(node, tmp_path)
+
+
+def test_updater_keeps_its_file_and_reports_the_index_of_a_change_without_effect(node, watch):
     start(node, "a", 9000)
-    for watch in watcher_factory(node, tmp_path):
-        watcher = watch("edge", "-check=true", target="nginx", service=None)
-        watcher.wait_text(":9000")
-        before = watcher.text()
-        update_check(node, 9000, "passing", "other")
-        index = int(node.request("GET", "/v1/routes/render/nginx").headers["X-Consul-Index"])
-        until("the report", lambda: node.get("/v1/routes/gateways")[0]["Index"] == index)
-        assert watcher.text() == before
-        start(node, "a", 9001)
-        watcher.wait_text(":9001")
+    watcher = watch("edge", "-check=true", target="nginx", service=None)
+    watcher.wait_text(":9000")
+    before = watcher.text()
+    update_check(node, 9000, "passing", "other")
+    index = int(node.request("GET", "/v1/routes/render/nginx").headers["X-Consul-Index"])
+    until("the report", lambda: node.get("/v1/routes/gateways")[0]["Index"] == index)
+    assert watcher.text() == before
+    start(node, "a", 9001)
+    watcher.wait_text(":9001")
 
 
 def test_envoy_gets_no_clusters_for_a_change_without_effect(server):
