@@ -3,6 +3,7 @@
 
 #include "api/console/health/health_request.h"
 #include "api/console/service_row.h"
+#include "api/gateways/route_fallback.h"
 #include "api/gateways/split_state.h"
 #include "registry/selection/last_resort.h"
 
@@ -45,7 +46,7 @@ static bool service_uses_last_resort(struct api_req *r, const struct view *v)
         return false;
     }
     if (service_routes(r, v->service->name) > 0) {
-        last_resort_for_gateways(r->reader, v->service->name, &found);
+        route_last_resort(r, v->service->name, &found);
     } else {
         last_resort_for_lookups(r->reader, v->service->name, &found);
     }

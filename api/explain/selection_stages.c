@@ -3,6 +3,7 @@
 #include "api/endpoints/common.h"
 #include "api/explain/explain.h"
 #include "api/gateways/route_address.h"
+#include "api/gateways/route_fallback.h"
 #include "registry/query/visibility.h"
 #include "registry/zones/zone.h"
 
@@ -54,7 +55,7 @@ void explain_load_selection(struct explain *x)
 {
     explain_load_split(x);
     if (x->interface == EXPLAIN_GATEWAY) {
-        last_resort_for_gateways(x->r->reader, x->service, &x->last_resort);
+        route_last_resort(x->r, x->service, &x->last_resort);
     } else {
         last_resort_for_lookups(x->r->reader, x->service, &x->last_resort);
     }

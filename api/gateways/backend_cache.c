@@ -182,11 +182,17 @@ static struct cached_service *service_read(struct reg_reader *reader, struct sli
     memcpy(service->name, name.p, name.len);
     struct reg_iter it;
     struct reg_service instance;
-    reg_instances(reader, &it, name); /* the policy and the zone rule read their metadata */
+    struct candidate_reader candidates = {.rd = reader};
+    reg_instances(reader, &it, name);
     while (reg_instances_next(&it, &instance)) {
-        struct reg_node node;
-        service->hash = hash64_mix(service->hash + instance.modify_index) +
-                        (reg_node_find(reader, instance.node, &node) ? node.modify_index : 0);
+        /* The policy and the zone rule read the metadata, and the last resort reads the group. */
+        struct candidate candidate;
+        (void)candidate_read(&candidates, &instance, true, &candidate); /* any health is hashed */
+        service->hash = hash64_mix(service->hash + instance.modify_index);
+        if (candidate.node != NULL) {
+            service->hash =
+                hash64_step(service->hash + candidate.node->modify_index, (uint8_t)candidate.group);
+        }
         service->names_hash += hash64_mix(hash64(HASH64_INIT, instance.node));
         service->n_instances++;
     }
@@ -392,7 +398,8 @@ bool backend_cache_list(const struct backend_cache *cache,
                                               service_is(cache->services[number], route->service)
                                           ? service_find_list(cache->services[number], route)
                                           : NULL;
-    if (list != NULL && acl_may(r->acl, ACL_SERVICE, route->service, ACL_READ)) {
+    if (list != NULL && !walk->with_last_resort &&
+        acl_may(r->acl, ACL_SERVICE, route->service, ACL_READ)) {
         *out = *list;
         return true;
     }

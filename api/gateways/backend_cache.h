@@ -37,7 +37,8 @@ const struct backend_cache *backend_cache_get(struct api_req *r);
 struct backend_summary backend_cache_summary(struct api_req *r);
 
 /* Sets @out to the backends of the route at @position, from the store if @cache is NULL or lacks
- * them. @walk is as for route_backends_begin(). Returns false if memory is exhausted. */
+ * them, as it does the last resort. @walk is as for route_backends_begin(). Returns false if memory
+ * is exhausted. */
 bool backend_cache_list(const struct backend_cache *cache,
                         struct api_req *r,
                         struct route_backends *walk,

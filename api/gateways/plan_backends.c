@@ -1,6 +1,6 @@
 /* An upstream gets the passing instances of its route and of that route's peers. The warm-up sets
  * their weights. Then the splits, or else the zone rule, select among them. If no instance is left,
- * the same steps run with the last resort, and then the datacenter fallback applies. */
+ * the last resort and the datacenter fallback apply. */
 #include "api/gateways/plan_backends.h"
 
 #include "api/gateways/backend_cache.h"
@@ -8,6 +8,7 @@
 #include "api/gateways/route_zone.h"
 #include "api/gateways/rules/peers.h"
 #include "api/gateways/split_state.h"
+#include "registry/selection/last_resort.h"
 
 struct backend_lister {
     struct gateway_plan *plan;
@@ -126,6 +127,25 @@ static bool lister_select(struct backend_lister *l,
     return true;
 }
 
+/* The fallback ranks below local instances with a warning, and above critical ones. Returns false
+ * if memory is exhausted. */
+static bool lister_select_last_resort(struct backend_lister *l,
+                                      struct planned_upstream *u,
+                                      struct buf *list)
+{
+    struct last_resort local;
+    last_resort_for_gateways(l->r->reader, u->service, &local);
+    bool ok = local.group != HEALTH_WARNING || lister_select(l, u, list, true);
+    if (ok && u->n_backends == 0) {
+        ok = lister_fall_back(l, u, list);
+    }
+    if (ok && u->n_backends == 0) {
+        lister_find_splits(l, u); /* the fallback has replaced the parts */
+        ok = lister_select(l, u, list, true);
+    }
+    return ok;
+}
+
 /* Returns false if memory is exhausted. */
 static bool lister_fill(struct backend_lister *l, struct planned_upstream *u)
 {
@@ -136,10 +156,7 @@ static bool lister_fill(struct backend_lister *l, struct planned_upstream *u)
     struct buf *list = api_buf(l->r);
     bool ok = lister_select(l, u, list, false);
     if (ok && u->n_backends == 0 && l->is_gateway) {
-        ok = lister_select(l, u, list, true);
-    }
-    if (ok && u->n_backends == 0 && l->is_gateway) {
-        ok = lister_fall_back(l, u, list);
+        ok = lister_select_last_resort(l, u, list);
     }
     u->backends = backends_of(list);
     return ok;

@@ -5,6 +5,7 @@
 #include "base/net/host.h"
 #include "registry/catalog/warmup.h"
 #include "registry/routes/route_fallback.h"
+#include "registry/selection/last_resort.h"
 
 /* Returns the JSON array @tags as a list in the request's memory. */
 static struct reg_list fallback_tags(struct api_req *r, const struct rj_value *tags)
@@ -58,4 +59,13 @@ unsigned route_fallback_list(struct api_req *r,
         }
     }
     return count;
+}
+
+void route_last_resort(struct api_req *r, struct slice service, struct last_resort *out)
+{
+    const struct slice any = {NULL, 0};
+    last_resort_for_gateways(r->reader, service, out);
+    if (out->group > HEALTH_WARNING && route_fallback_list(r, service, any, any, api_buf(r)) > 0) {
+        out->group = HEALTH_PASSING;
+    }
 }

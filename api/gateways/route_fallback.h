@@ -12,5 +12,8 @@ unsigned route_fallback_list(struct api_req *r,
                              struct slice subset,
                              struct slice port,
                              struct buf *list);
+/* Sets @out to the last resort of the gateways of @service, or to none if the fallback precedes it.
+ * It is for reports, and ignores that a single route can lack a fallback. */
+void route_last_resort(struct api_req *r, struct slice service, struct last_resort *out);
 
 #endif

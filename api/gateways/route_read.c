@@ -4,6 +4,7 @@
 #include "api/endpoints/common.h"
 #include "api/gateways/handlers.h"
 #include "api/gateways/route_backend.h"
+#include "api/gateways/route_fallback.h"
 #include "api/gateways/route_json.h"
 #include "api/gateways/route_near.h"
 #include "api/gateways/route_path.h"
@@ -409,8 +410,12 @@ void routes_match_render(struct api_req *r, struct buf *out)
         put_splits(r, &j, t, rule->origin);
     }
     json_emit(&j, "Instances:[");
-    const bool is_last_resort = is_served && !put_instances(r, &j, t, rule->origin, false) &&
-                                put_instances(r, &j, t, rule->origin, true);
+    struct last_resort last_resort = {.group = HEALTH_PASSING};
+    if (is_served && !put_instances(r, &j, t, rule->origin, false)) {
+        route_last_resort(r, rule->route->service, &last_resort);
+    }
+    const bool is_last_resort =
+        last_resort.group != HEALTH_PASSING && put_instances(r, &j, t, rule->origin, true);
     json_arr_end(&j);
     struct buf *reason = api_buf(r);
     if (rule == NULL) {

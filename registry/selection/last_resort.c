@@ -1,7 +1,5 @@
 #include "registry/selection/last_resort.h"
 
-#include "registry/routes/route_fallback.h"
-
 enum { SILENT_INSTANCES_MIN = 2 }; /* a single silent instance has probably lost its host */
 
 /* Counts the instances with a share in each group. It stops at a passing one, and for lookups at
@@ -41,7 +39,6 @@ static void last_resort_find(struct reg_reader *rd,
                              struct last_resort *out)
 {
     unsigned counts[HEALTH_GROUPS] = {0};
-    struct rj_iter fallback;
     last_resort_count(rd, service, is_lookup, &out->split, counts);
     out->group = HEALTH_PASSING;
     if (counts[HEALTH_PASSING] > 0) {
@@ -49,8 +46,6 @@ static void last_resort_find(struct reg_reader *rd,
     }
     if (counts[HEALTH_WARNING] > 0) {
         out->group = HEALTH_WARNING;
-    } else if (!is_lookup && route_fallback_open(rd, service, &fallback)) {
-        return;
     } else if (counts[HEALTH_RESPONDING] > 0) {
         out->group = HEALTH_RESPONDING;
     } else if (counts[HEALTH_SILENT] >= SILENT_INSTANCES_MIN) {

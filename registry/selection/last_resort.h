@@ -1,10 +1,10 @@
 /* The last resort: the instances that a caller receives if none of a service passes.
  *
  * It applies if no passing instance has a share. The caller then receives the first of these groups
- * that is not empty: the instances with a warning; for a gateway, the datacenter fallback; the
- * instances that still respond; at least two instances that have fallen silent. The last two groups
- * come from the stored failures of checks (registry/check_failure.h), which the leader expires
- * (last_resort_expiry.h).
+ * that is not empty: the instances with a warning, those that still respond, or at least two that
+ * have fallen silent. The last two groups come from the stored failures of checks
+ * (registry/check_failure.h), which the leader expires (last_resort_expiry.h). A gateway prefers
+ * the datacenter fallback to them (api/gateways/route_fallback.h).
  *
  * Gateways always have a last resort. Lookups have one if all instances have "fail-open": "true".
  * Call these functions inside a read transaction. */

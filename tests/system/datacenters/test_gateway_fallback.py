@@ -81,6 +81,27 @@ def test_the_fallback_respects_services_subsets_and_translation(server):
     assert "203.0.113.2:8443" in local.request("GET", "/v1/routes/render/nginx").text
 
 
+def test_the_fallback_ranks_between_warnings_and_failing_instances(server):
+    local = server(config=settings("dc1", **fallback_to("dc2")))
+    second = server(config=settings("dc2", local))
+
+    def report(status, code):
+        check = {"Name": "ready", "ServiceID": "web", "Type": "http", "Status": status}
+        check["Output"] = f"HTTP GET http://10.1.0.1/: {code} Output: "
+        host = {"Node": "host-10-1-0-1", "Address": "10.1.0.1"}
+        local.put("/v1/catalog/register", host | {"Check": check})
+
+    set_health(second, "10.2.0.1", "passing", Tags=["v2"])
+    set_health(local, "10.1.0.1", "passing", route="GET /web/* subset=v2", Tags=["v2"])
+    report("critical", 503)
+    wait_listed(local, ["10.2.0.1"])
+    report("warning", 429)
+    assert listed(local) == ["10.1.0.1"]
+    report("critical", 503)
+    set_health(second, "10.2.0.1", "passing", Tags=["v1"])  # the route cannot use it
+    wait_listed(local, ["10.1.0.1"])
+
+
 def test_the_agent_token_must_read_the_other_catalog(server):
     primary = server(acl=True, config=settings("dc1"))
     local = server(**secondary("dc2", primary, **fallback_to("dc1")))

@@ -41,7 +41,8 @@ def change_something(node, rng):
     elif event == 2:
         node.put(f"/v1/agent/maintenance?enable={rng.random() < 0.2}")
     else:
-        update_check(node, port, rng.choice(["passing"] * 3 + ["critical"]), str(rng.random()))
+        status = rng.choice(["passing", "passing", "warning", "critical", "critical"])
+        update_check(node, port, status, rng.choice(["TTL expired", str(rng.random())]))
 
 
 def test_cached_configuration_equals_the_uncached_one(server):
