@@ -74,6 +74,12 @@ static uint32_t put_unhealthy_services(struct api_req *r,
     uint32_t total = 0;
     const struct health_snapshot *snapshot = health_request_snapshot(r);
     struct view departed[UNHEALTHY_MAX + 1];
+    /* The list is limited, so it begins with the registered services that are unavailable. */
+    for (uint32_t i = 0; i < n; i++) {
+        if (service_outage_of(r, &views[i]).is_unavailable && total++ < UNHEALTHY_MAX) {
+            listed_views[listed++] = &views[i];
+        }
+    }
     for (uint32_t i = 0; i < snapshot->n_departures; i++) {
         if (service_outage_of_departure(r, &snapshot->departures[i], &departed[listed]) &&
             total++ < UNHEALTHY_MAX) {
@@ -82,7 +88,8 @@ static uint32_t put_unhealthy_services(struct api_req *r,
         }
     }
     for (uint32_t i = 0; i < n; i++) {
-        if (service_is_unhealthy(r, &views[i], now_ms) && total++ < UNHEALTHY_MAX) {
+        if (service_is_unhealthy(r, &views[i], now_ms) &&
+            !service_outage_of(r, &views[i]).is_unavailable && total++ < UNHEALTHY_MAX) {
             listed_views[listed++] = &views[i];
         }
     }

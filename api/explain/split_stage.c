@@ -58,7 +58,8 @@ static void explain_add_gateway_shares(const struct explain *x, struct buf *note
 {
     struct split_state state;
     if (split_state_of_service(x->r->reader, &x->split, x->service,
-                               x->r->server->settings.route_imports, &state)) {
+                               x->r->server->settings.route_imports,
+                               x->last_resort.group != HEALTH_PASSING, &state)) {
         explain_add_shares(x, note, "Gateways send", &state);
     } else {
         buf_printf(note, "It has no effect%s, because the service has no route without subset=.",

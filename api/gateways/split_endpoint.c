@@ -238,7 +238,7 @@ static void split_put(struct split_listing *listing,
     }
     (void)route_split_parse(entry->value, &view.split, NULL); /* it is valid */
     (void)split_state_of_service(r->reader, split, service, r->server->settings.route_imports,
-                                 &view.state);
+                                 false, &view.state);
     for (unsigned i = 0; i < split->n_groups; i++) {
         json_emit(j, "{Tag:?,Weight:?,Instances:?,Share:?}", J(slice_str(split->groups[i].tag)),
                   J(split->groups[i].percent), J(state->counts[i]),

@@ -5,6 +5,7 @@
 #include "base/hash.h"
 #include "base/hash_map.h"
 #include "base/text/shell.h"
+#include "registry/selection/last_resort.h"
 
 bool split_applies_to(const struct reg_route *route)
 {
@@ -52,6 +53,7 @@ bool split_state_of_service(struct reg_reader *reader,
                             const struct route_split *split,
                             struct slice service,
                             bool imports,
+                            bool with_last_resort,
                             struct split_state *out)
 {
     struct reg_route all = {.service = service};
@@ -66,8 +68,9 @@ bool split_state_of_service(struct reg_reader *reader,
         }
     }
     reg_iter_end(&routes);
-    *out = !found && split->for_lookups ? split_state_of_lookups(reader, split, service)
-                                        : split_state_of_route(reader, split, &all, false);
+    *out = !found && split->for_lookups
+               ? split_state_of_lookups(reader, split, service)
+               : split_state_of_route(reader, split, &all, with_last_resort);
     return found;
 }
 
@@ -168,6 +171,10 @@ bool split_describe_outage(struct buf *out,
         const struct split_lookups lookups = split_lookups_count(reader, split, service);
         split_note_lookups_outage(&outage, &lookups);
     }
+    struct last_resort last_resort = {.group = HEALTH_PASSING};
+    if (outage.is_found) {
+        last_resort_for_gateways(reader, service, &last_resort);
+    }
     (void)reg_read_as(reader, caller);
     if (!outage.is_found) {
         return false;
@@ -184,6 +191,9 @@ bool split_describe_outage(struct buf *out,
                outage.has_only_warnings ? "remaining" : "passing");
     if (outage.lookups_effect != NULL) {
         buf_printf(out, "Lookups are affected: %s. ", outage.lookups_effect);
+    }
+    if (outage.route_id.len > 0 && last_resort.group != HEALTH_PASSING) {
+        buf_add_str(out, "Gateways use the failing instances with a share as their last resort. ");
     }
     buf_printf(out, "To use those of %s, %s `rollcall routes split %s",
                split->groups[outage.group].tag,
@@ -213,7 +223,7 @@ const struct split_group *split_find_empty_group(struct reg_reader *reader,
 {
     struct split_state state;
     const struct acl *caller = reg_read_as(reader, NULL);
-    (void)split_state_of_service(reader, split, service, imports, &state); /* it needs no route */
+    (void)split_state_of_service(reader, split, service, imports, false, &state); /* any route */
     (void)reg_read_as(reader, caller);
     for (unsigned i = 0; i < split->n_groups; i++) {
         if (split->groups[i].percent > 0 && state.counts[i] == 0) {

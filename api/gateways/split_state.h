@@ -34,6 +34,7 @@ bool split_state_of_service(struct reg_reader *reader,
                             const struct route_split *split,
                             struct slice service,
                             bool imports,
+                            bool with_last_resort,
                             struct split_state *out);
 /* Calls @visit with the state of each route of @service to which @split applies. Of the routes that
  * select the same instances, only the first is visited. */

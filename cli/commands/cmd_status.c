@@ -122,7 +122,8 @@ static void status_add_text(struct buf *out, const json_t *root, bool all)
     status_add_services(out, root, true);
     status_add_services(out, root, false);
     if (object_int(root, "ServicesTotal") > listed) {
-        buf_printf(out, "... and %lld more\n", object_int(root, "ServicesTotal") - listed);
+        buf_printf(out, "... and %lld more, which the console lists\n",
+                   object_int(root, "ServicesTotal") - listed);
     }
     buf_add_str(out, listed > 0 ? "Next step: Run `rollcall explain SERVICE`.\n" : "");
     for (size_t at = 0; at < json_array_size(json_object_get(root, "Problems"));) {

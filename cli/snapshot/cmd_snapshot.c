@@ -501,6 +501,31 @@ static int print_dry_run(struct cli_call *call, const json_t *report)
     return cli_flush(call);
 }
 
+/* Returns true if the file is a Rollcall snapshot, and the agent is Consul. Consul's leader would
+ * store the file, crash, and fail at each later start. */
+static bool restore_would_crash_consul(struct upload *u)
+{
+    struct cli_request *q = cli_get(u->call, "/v1/status/ready"); /* only Rollcall has it */
+    q->any_status = q->is_auxiliary = true;
+    if (u->file == NULL || !cli_try(q) || q->response.status != 404) {
+        return false;
+    }
+    struct archive_reader *reader = archive_reader_new(&state_pass_over, UINT64_MAX);
+    struct archive_meta meta;
+    struct errmsg e;
+    char bytes[BUFSIZ];
+    uint64_t rows;
+    int rc = reader != NULL ? 0 : E_NOMEM;
+    rewind(u->file);
+    for (size_t n; rc == 0 && (n = fread(bytes, 1, sizeof bytes, u->file)) > 0;) {
+        rc = archive_reader_feed(reader, slice_of(bytes, n), &e);
+    }
+    const bool is_own = rc == 0 && archive_reader_end(reader, &meta, &rows, &e) == 0;
+    archive_reader_free(reader);
+    rewind(u->file);
+    return is_own;
+}
+
 /* Prints the changes of tokens, splits and previews before they are made, and asks for
  * confirmation. A failure of the dry run is left to the restore itself. */
 static bool restore_confirm(struct upload *u)
@@ -509,6 +534,11 @@ static bool restore_confirm(struct upload *u)
     struct buf *text = cli_buf(u->call);
     struct cli_request *dry_run = restore_send(u, true);
     const json_t *report = cli_json(dry_run);
+    if (report == NULL && restore_would_crash_consul(u)) {
+        return cli_fail(
+            "Error restoring snapshot: the agent is Consul, which cannot read a snapshot of "
+            "Rollcall. Check CONSUL_HTTP_ADDR and -http-addr.");
+    }
     add_planned_changes(text, report);
     if (report == NULL && terminal_is_interactive()) {
         buf_add_str(text, "Warning: the effect is unknown, because the dry run has failed.\n");

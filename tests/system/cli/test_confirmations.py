@@ -1,5 +1,8 @@
 """Commands show their effect on callers first, and ask for confirmation only at a terminal."""
 
+import http.server
+import threading
+
 import pytest
 
 from tests.support.harness import until
@@ -144,3 +147,26 @@ def test_drain_works_without_a_leader_and_without_servers(cluster, client_agent,
     survivor.kill()
     output = agent.output("maint", "-enable")
     assert "effect on callers is unknown" in output and "maintenance is now enabled" in output
+
+
+def test_snapshot_of_rollcall_is_not_sent_to_consul(server, tmp_path):
+    """Consul would store the file, and then crash at each start."""
+    requests = []
+
+    class Consul(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            requests.append(self.path.partition("?")[0])
+            self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            self.send_error(404)
+
+        do_PUT = do_GET
+
+    node, file = server(), str(tmp_path / "backup.snap")
+    node.output("snapshot", "save", file)
+    with http.server.HTTPServer(("127.0.0.1", 0), Consul) as consul:
+        threading.Thread(target=consul.serve_forever, daemon=True).start()
+        address = f"-http-addr=127.0.0.1:{consul.server_port}"
+        result = node.cli("snapshot", "restore", address, file)
+        consul.shutdown()
+    assert b"the agent is Consul, which cannot read" in result.stderr
+    assert "/v1/snapshot" not in requests

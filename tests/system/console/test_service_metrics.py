@@ -27,7 +27,7 @@ def scrape(node, **options):
             name, labels, value = SAMPLE.fullmatch(line).groups()
             assert name == families[-1] and f"{name}{{{labels}}}" not in series, line
             series[f"{name}{{{labels}}}"] = int(value)
-    assert len(set(families)) == len(families) == 4
+    assert len(set(families)) == len(families) == 5
     return series
 
 

@@ -7,7 +7,7 @@ import pytest
 from tests.support.harness import until
 from tests.support.probe_target import HANG, Target
 from tests.system.console.test_service_metrics import scrape
-from tests.system.selection.callers import srv_weights
+from tests.system.selection.callers import set_split, srv_weights
 
 pytestmark = pytest.mark.ci
 
@@ -98,6 +98,21 @@ def test_maintenance_removes_an_instance_from_the_last_resort(server, targets):
     respond(node, targets, 503)
     node.put(f"/v1/agent/service/maintenance/web-{targets[0].port}?enable=true")
     assert at_gateway(node) == {targets[1].port}
+
+
+def test_reports_name_the_last_resort_after_a_rollback(server, targets):
+    node = server()
+    for target in targets:
+        register(node, target.port, {"HTTP": target.url, "Interval": "1s"}, Tags=["v1"])
+    until("the instances to pass", lambda: len(passing(node)) == 2)
+    register_with_ttls(node, 2000, Tags=["v2"])
+    set_split(node, v1=100, v2=0)
+    for target in targets:
+        target.default = 503
+    until("the checks to fail", lambda: not passing(node))
+    assert at_gateway(node) == ports_of(targets)
+    assert b"Gateways send 100% to v1" in node.cli("explain", "-as=gateway", "web").stdout
+    assert "last resort" in node.get("/v1/routes/split/web")["Outage"]
 
 
 def test_timeouts_keep_two_instances(server, targets):

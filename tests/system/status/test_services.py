@@ -168,3 +168,13 @@ def test_an_automatically_deregistered_dependency_stays_the_cause(platform):
     wait_unavailable(node, "payments", "critical for too long: database")
     assert causes(node) == {"payments": None, "orders": "payments"}
     assert node.get("/v1/x/service/orders")["Cause"] == {"Service": "payments"}
+
+
+def test_deregistered_services_do_not_hide_a_failing_one(server):
+    node = server()
+    for number in range(101):
+        name = f"job-{number}"
+        node.put("/v1/agent/service/register", {"Name": name, "Meta": {"route-a": f"/{name}"}})
+        node.put(f"/v1/agent/service/deregister/{name}")
+    node.put("/v1/agent/service/register", {"Name": "web", "Check": {"TTL": "1h"}})
+    until("the full list", lambda: len(unavailable(node)) == 100 and "web" in unavailable(node))
