@@ -4,7 +4,7 @@
 #include <sys/param.h>
 
 /* Returns the part of @text after the first @word, or a slice with a NULL pointer. */
-static struct slice text_after(struct slice text, const char *word)
+static struct slice failure_text_after(struct slice text, const char *word)
 {
     const size_t len = strlen(word);
     const char *found = text.len > 0 ? memmem(text.p, text.len, word, len) : NULL;
@@ -18,21 +18,22 @@ enum check_failure check_failure_of_output(struct slice output)
                                            "network is unreachable"};
     /* These three end with text that the target has chosen. */
     if (slice_starts(output, SLICE_LIT("HTTP "))) {
-        return slice_starts(text_after(output, ": "), SLICE_LIT("5")) ? FAILURE_RESPONSE
-                                                                      : FAILURE_OTHER;
+        return slice_starts(failure_text_after(output, ": "), SLICE_LIT("5")) ? FAILURE_RESPONSE
+                                                                              : FAILURE_OTHER;
     }
     if (slice_starts(output, SLICE_LIT("gRPC "))) {
-        return slice_is(text_after(output, " serving status: "), "NOT_SERVING") ? FAILURE_RESPONSE
-                                                                                : FAILURE_OTHER;
+        return slice_is(failure_text_after(output, " serving status: "), "NOT_SERVING")
+                   ? FAILURE_RESPONSE
+                   : FAILURE_OTHER;
     }
     if (slice_starts(output, SLICE_LIT("TTL expired"))) {
         return FAILURE_SILENCE;
     }
-    if (text_after(output, "connect: connection refused").p != NULL) {
+    if (failure_text_after(output, "connect: connection refused").p != NULL) {
         return FAILURE_REFUSAL;
     }
     for (size_t i = 0; i < sizeof silences / sizeof silences[0]; i++) {
-        if (text_after(output, silences[i]).p != NULL) {
+        if (failure_text_after(output, silences[i]).p != NULL) {
             return FAILURE_SILENCE;
         }
     }

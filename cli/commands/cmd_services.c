@@ -209,7 +209,7 @@ static int report_deregister_error(struct cli_call *call,
                      : "its Node and ServiceID");
 }
 
-static const char *definition_id(const json_t *definition)
+static const char *deregister_id_of(const json_t *definition)
 {
     const char *id = object_str(definition, "ID");
     return id[0] != '\0' ? id : object_str(definition, "Name");
@@ -222,7 +222,7 @@ static bool deregister_confirm(struct cli_call *call, const json_t *list)
     json_t *ids = cli_own(call, json_array());
     const char *node = NULL; /* empty: the instances are listed under several servers */
     for (size_t i = 0; i < json_array_size(list); i++) {
-        const json_t *found = impact_locate(call, definition_id(json_array_get(list, i)));
+        const json_t *found = impact_locate(call, deregister_id_of(json_array_get(list, i)));
         if (found == NULL) {
             break; /* the deregistration stops here too, and reports the cause */
         }
@@ -235,14 +235,14 @@ static bool deregister_confirm(struct cli_call *call, const json_t *list)
         (void)impact_show(impact_request(call, selection), false); /* it asks in any case */
     }
     const size_t n = json_array_size(list);
-    return terminal_confirm(
-        v->yes, n == 1 ? cli_sprintf(call, "Deregister %s?", definition_id(json_array_get(list, 0)))
-                       : cli_sprintf(call, "Deregister %zu instances?", n));
+    return terminal_confirm(v->yes, n == 1 ? cli_sprintf(call, "Deregister %s?",
+                                                         deregister_id_of(json_array_get(list, 0)))
+                                           : cli_sprintf(call, "Deregister %zu instances?", n));
 }
 
 static int deregister_one(struct cli_call *call, const json_t *definition)
 {
-    const char *id = definition_id(definition);
+    const char *id = deregister_id_of(definition);
     struct cli_request *q = cli_request(call, "PUT", "/v1/agent/service/deregister/%s", id);
     if (!cli_try(q)) {
         return report_deregister_error(call, q, id);

@@ -1,9 +1,4 @@
-/* The times of status changes come from the leader of their entry. If the clock of this leader
- * differs, a failure expires earlier or later by that difference, and at once if it is large. */
 #include "registry/selection/last_resort_expiry.h"
-
-#include <stdlib.h>
-#include <sys/param.h>
 
 #include "base/hash.h"
 #include "base/hash_map.h"
@@ -11,7 +6,7 @@
 #include "registry/catalog/condition.h"
 #include "registry/catalog/failure_expiry.h"
 #include "registry/check_failure.h"
-#include "registry/core/history_read.h"
+#include "registry/core/age.h"
 #include "registry/selection/candidate.h"
 
 enum {
@@ -26,9 +21,10 @@ struct expiry {
     struct hash_map steady; /* the results of expiry_service_is_steady(), by service */
 };
 
-static bool expiry_has_lasted(const struct expiry *x, int64_t since_ms, int64_t duration_ms)
+/* Returns the age of the change @index, whose date is @date_ms. */
+static struct reg_age expiry_age(const struct expiry *x, uint64_t index, int64_t date_ms)
 {
-    return llabs(x->now_ms - since_ms) >= duration_ms;
+    return reg_age(x->rd, index, date_ms * 1000000, x->now_ms * 1000000);
 }
 
 /* Returns true if an instance of @service with a share has passed for TOGETHER_MS. */
@@ -48,7 +44,7 @@ static bool expiry_service_is_steady(struct expiry *x, struct slice service)
     while (!is_steady && candidates_next(&all)) {
         reg_condition(x->rd, &all.instance, &condition);
         is_steady = !route_split_bars(&split, all.instance.tags) &&
-                    expiry_has_lasted(x, reg_condition_since(x->rd, &condition), TOGETHER_MS);
+                    expiry_age(x, condition.index, condition.since_ms).min_ms >= TOGETHER_MS;
     }
     candidates_end(&all);
     (void)hash_map_put(&x->steady, key, is_steady); /* without memory, it is computed again */
@@ -114,16 +110,14 @@ static bool expiry_node_is_over(struct expiry *x, struct slice node, bool is_old
  * can be long after the status change, if the target has responded with errors until then. */
 static bool expiry_silence_is_over(const struct expiry *x, const struct reg_check *check)
 {
-    const int64_t written_ms = reg_time_of(x->rd, check->modify_index);
     return check_failure_of_output(check->output) != FAILURE_RESPONSE &&
-           expiry_has_lasted(x, MAX(reg_since_of(check).ms, written_ms), SILENCE_MS);
+           expiry_age(x, check->modify_index, reg_since_of(check).ms).max_ms >= SILENCE_MS;
 }
 
 static bool expiry_is_due(struct expiry *x, const struct reg_check *check)
 {
     const struct reg_since since = reg_since_of(check);
     const bool is_silent = since.failure == FAILURE_SILENCE;
-    const bool is_old = expiry_has_lasted(x, since.ms, TOGETHER_MS);
     struct reg_service instance;
     if (since.failure == FAILURE_UNMARKED) {
         return false;
@@ -131,6 +125,7 @@ static bool expiry_is_due(struct expiry *x, const struct reg_check *check)
     if (is_silent && expiry_silence_is_over(x, check)) {
         return true;
     }
+    const bool is_old = expiry_age(x, since.index, since.ms).min_ms >= TOGETHER_MS;
     if (check->service_id.len == 0) {
         return expiry_node_is_over(x, check->node, is_old);
     }

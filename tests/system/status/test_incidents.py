@@ -203,7 +203,7 @@ def test_an_unknown_token_is_listed_without_its_secret(server):
     node = server(acl=True)
     assert node.request("GET", "/v1/health/service/web", token="s3cret").status == 403
     assert "token is unknown" in wait_problem(node, "token_unknown", Subject="127.0.0.1")["Cause"]
-    assert "s3cret" not in node.output("status", status=1) + node.log()
+    assert "s3cret" not in node.output("status") + node.log()
 
 
 @pytest.mark.ci

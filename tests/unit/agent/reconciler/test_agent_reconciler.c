@@ -17,6 +17,7 @@
 #include "agent/reconciler/raft_id.h"
 #include "agent/reconciler/reconcile.h"
 #include "agent/reconciler/reconciler.h"
+#include "base/clock.h"
 #include "base/log/log.h"
 #include "registry/acl/acl_mode.h"
 #include "registry/operator/autopilot.h"
@@ -51,7 +52,7 @@ static int propose(struct reg_proposer *self, struct reg_proposal *p)
     w.rejections -= w.rejections > 0;
     if (p->status == 0) {
         buf_add_slice(&copy, buf_slice(&p->cmd));
-        p->result = test_store_apply(&w.store, &copy, 1);
+        p->result = test_store_apply(&w.store, &copy, clock_wall_ns());
         buf_fini(&copy);
     }
     pthread_mutex_unlock(&w.lock);

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "registry/gc/budget.h"
 #include "registry/query/members.h"
 #include "registry/selection/last_resort.h"
 #include "registry/selection/last_resort_expiry.h"
@@ -26,7 +27,6 @@ static int setup(void **unused)
 {
     (void)unused;
     now_ms = 1800000000000;
-    store = (struct test_store){.history_bytes = 1 << 24};
     test_store_open(&store);
     (void)test_node(&store, "n", "10.0.0.1");
     (void)test_service(&store, "n", "a", "web", "10.1.0.1", 80, NULL, NULL);
@@ -85,11 +85,15 @@ static enum health_group group_in_use(void)
     return last_resort.group;
 }
 
-/* Lets @ms pass, and then does the leader's work. */
-static void wait_ms(int64_t ms)
+/* Lets the log clock advance by @minutes, and then does the leader's work. */
+static void wait_minutes(int minutes)
 {
     struct buf command = BUF_INIT;
-    now_ms += ms;
+    for (int i = 0; i < 2 * minutes; i++) {
+        now_ms += MINUTE_MS / 2;
+        gc_command_noop(&command);
+        (void)test_store_apply(&store, &command, now_ms * 1000000);
+    }
     reg_read_begin(store.rd);
     const bool is_due = last_resort_expiry_command(store.rd, UINT64_MAX, now_ms, &command);
     reg_read_end(store.rd);
@@ -144,11 +148,11 @@ static void responding_instances_stay_while_none_passes(void **unused)
     (void)unused;
     fail_after_passing("a", ERROR);
     fail_after_passing("b", ERROR);
-    wait_ms(24 * 60 * MINUTE_MS);
+    wait_minutes(90);
     report("b", "http", "passing", OK); /* a short success does not expire the others */
-    wait_ms(MINUTE_MS);
+    wait_minutes(1);
     report("b", "http", "critical", REFUSED);
-    wait_ms(10 * MINUTE_MS);
+    wait_minutes(10);
     assert_int_equal(group_of("a"), HEALTH_RESPONDING);
     assert_int_equal(group_in_use(), HEALTH_RESPONDING);
 }
@@ -158,7 +162,7 @@ static void a_former_primary_is_no_last_resort(void **unused)
     (void)unused;
     fail_after_passing("a", ERROR);
     report("b", "http", "passing", OK);
-    wait_ms(2 * MINUTE_MS);
+    wait_minutes(3);
     report("a", "http", "critical", ERROR " and another body");
     (void)test_deregister(&store, "n", "b", NULL);
     assert_int_equal(group_in_use(), HEALTH_PASSING);
@@ -171,9 +175,9 @@ static void silence_needs_two_instances_and_lasts_an_hour(void **unused)
     fail_after_passing("b", REFUSED);
     assert_int_equal(group_in_use(), HEALTH_PASSING);
     fail_after_passing("b", TIMEOUT);
-    wait_ms(59 * MINUTE_MS);
+    wait_minutes(50);
     assert_int_equal(group_in_use(), HEALTH_SILENT);
-    wait_ms(MINUTE_MS);
+    wait_minutes(10);
     assert_int_equal(group_in_use(), HEALTH_PASSING);
 }
 
@@ -181,11 +185,11 @@ static void a_timeout_late_in_an_outage_starts_the_hour(void **unused)
 {
     (void)unused;
     fail_after_passing("a", ERROR);
-    wait_ms(120 * MINUTE_MS);
+    wait_minutes(70);
     report("a", "http", "critical", TIMEOUT);
-    wait_ms(MINUTE_MS);
+    wait_minutes(1);
     report("a", "http", "critical", ERROR);
-    wait_ms(120 * MINUTE_MS);
+    wait_minutes(70);
     assert_int_equal(group_of("a"), HEALTH_SILENT);
 }
 
@@ -194,10 +198,10 @@ static void a_lost_node_is_silent_until_its_address_is_reused(void **unused)
     (void)unused;
     report("", REG_SERF_HEALTH, "passing", "");
     report("", REG_SERF_HEALTH, "critical", REG_SERF_FAILED_OUTPUT);
-    wait_ms(10 * MINUTE_MS);
+    wait_minutes(10);
     assert_int_equal(group_in_use(), HEALTH_SILENT);
     (void)test_node(&store, "newer", "10.0.0.1");
-    wait_ms(1);
+    wait_minutes(0);
     assert_int_equal(group_in_use(), HEALTH_PASSING);
 }
 
