@@ -52,7 +52,6 @@ static bool note_head(struct exchange *x, const struct http_head *head)
         struct slice name = head->fields[i].name;
         if (name.len == 15 && slice_ieq(name, SLICE_LIT("accept-encoding"))) {
             x->accepts_gzip = accepts_gzip(head->fields[i].value);
-            x->loop->wants_gzip = x->loop->wants_gzip || x->accepts_gzip;
         } else if (name.len >= 13 && name.len <= 18 &&
                    (slice_ieq(name, SLICE_LIT("cache-control")) ||
                     slice_ieq(name, SLICE_LIT("if-none-match")) ||

@@ -268,6 +268,19 @@ void group_set_missing(struct group *g, bool missing)
     g->missing = missing;
 }
 
+bool group_accepts_gzip(const struct group *g)
+{
+    const struct list *const lists[] = {&g->waiters, &g->waking};
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        for (struct list *link = lists[i]->next; link != lists[i]; link = link->next) {
+            if (waiter_exchange(container_of(link, struct waiter, link))->accepts_gzip) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 void group_mark(struct group *g)
 {
     mark_dirty(g);

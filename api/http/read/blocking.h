@@ -51,6 +51,8 @@ uint32_t group_touches(const struct group *g);
 /* What @g waits for was not there at the last look. */
 bool group_missing(const struct group *g);
 void group_set_missing(struct group *g, bool missing);
+/* Returns true if a client that waits in @g accepts gzip. Each waiter must be in an exchange. */
+bool group_accepts_gzip(const struct group *g);
 /* Look at the group again, whatever was touched. */
 void group_mark(struct group *g);
 /* A look at @g goes on elsewhere (api/http/read/long_read.h) until group_back(): @g is not handed out as

@@ -5,7 +5,7 @@
  * A list has a second part if the instances of other zones follow those of the preferred one. The
  * key of an element is one byte for its part, and then the key of its instance. */
 #include "api/http/read/list_cache.h"
-#include "api/http/request/request.h"
+#include "api/http/read/read_evaluate.h"
 #include "api/json/filter/filter.h"
 #include "registry/query/instance_changes.h"
 
@@ -184,14 +184,14 @@ static bool list_render_all(struct request *r,
     return is_kept;
 }
 
-/* Gives the response its gzip encoding, if a client of the loop may want it. The loop leaves much
+/* Gives the response its gzip encoding, if its client accepts that. The loop leaves much
  * compression to the thread. */
 static void list_compress(struct request *r, struct list_blocks *list, struct buf *out)
 {
     struct answer *answer = r->rendering;
     const bool on_loop = r->long_read == NULL;
     if (answer == NULL || !buf_ok(out) || out->len <= ANSWER_GZIP_MIN ||
-        !(on_loop ? r->loop->wants_gzip : r->long_read->wants_gzip)) {
+        !read_wants_gzip(r, r->shared_name)) {
         return;
     }
     if (on_loop && list_blocks_sizes(list).uncompressed > ANSWER_LOOP_MAX) {

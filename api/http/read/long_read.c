@@ -69,7 +69,7 @@ static struct long_read *long_read_new(struct request *r,
     struct long_read *s = api_alloc(&r->pub, sizeof *s);
     *s = (struct long_read){.context = {.known_leader = now->known_leader,
                                         .last_contact_ms = now->last_contact_ms,
-                                        .wants_gzip = a->wants_gzip,
+                                        .wants_gzip = read_wants_gzip(r, key),
                                         .key = key},
                             .request = r,
                             .aim = *aim};
@@ -119,7 +119,6 @@ void long_read_render(struct request *r, api_render_fn render, const struct wait
         return;
     }
     struct long_read *s = long_read_new(r, slice_of(NULL, 0), &aim, type);
-    s->context.wants_gzip = s->context.wants_gzip && r->exchange != NULL;
     s->render = render;
     long_read_enter(r->loop, s);
 }
@@ -140,6 +139,7 @@ bool long_read_join(struct request *r,
         struct long_read *s = container_of(l, struct long_read, link);
         if (s->request->wait.type == type && s->aim.above == aim->above &&
             slice_eq(s->context.key, key)) {
+            s->context.wants_gzip = s->context.wants_gzip || read_wants_gzip(r, key);
             list_push(&s->same, &long_read_new(r, key, aim, type)->link);
             return true;
         }

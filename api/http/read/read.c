@@ -99,7 +99,7 @@ static struct answer *read_find_for_sender(struct api_loop *a,
 
 struct answer *read_cached(struct api_loop *a,
                            const struct http_head *head,
-                           const unsigned char *client)
+                           const struct exchange *x)
 {
     char accessor[UUID_LEN + 1] = "";
     loop_sync(a);
@@ -110,7 +110,7 @@ struct answer *read_cached(struct api_loop *a,
     struct answer *answer = loop_has_acls(a) ? read_find_for_sender(a, head, accessor)
                                              : cache_find(a->cache, head->target);
     /* Only the request's own path reads the headers with which a tunnel identifies the caller. */
-    if (answer == NULL || !read_kept_may_go(a, answer) ||
+    if (answer == NULL || !read_kept_may_go(a, answer) || read_lacks_gzip(x, answer) ||
         (a->opts.tunnels && answer->subject != 0)) {
         return NULL;
     }
@@ -119,7 +119,7 @@ struct answer *read_cached(struct api_loop *a,
     if (reg_reader_seen(a->reader) != reg_published_index(a->server->store)) {
         return NULL;
     }
-    read_count_kept(a, answer, head, client, accessor);
+    read_count_kept(a, answer, head, x->client, accessor);
     return answer;
 }
 
@@ -129,7 +129,7 @@ static struct answer *read_find_kept(struct request *r,
                                      const struct read_options *o)
 {
     struct answer *kept = read_zone_find_cached(r->loop, key);
-    if (kept != NULL && !read_client_admits_cached(r)) {
+    if (kept != NULL && (!read_client_admits_cached(r) || read_lacks_gzip(r->exchange, kept))) {
         return NULL;
     }
     /* With max_stale one target may have answers of two levels. */

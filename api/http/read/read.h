@@ -28,10 +28,10 @@ enum read_index_origin read_index_origin(struct request *r, uint64_t index);
 
 /* The body kept under exactly this target, for clients with the sender's rights, if it may go out
  * now; else NULL. Borrowed, until anything else is done with the loop. It counts as read by
- * @client, which may be NULL. */
+ * the client of @x. */
 struct answer *read_cached(struct api_loop *a,
                            const struct http_head *head,
-                           const unsigned char *client);
+                           const struct exchange *x);
 
 /* ---- read_wake.c ---- */
 

@@ -7,6 +7,7 @@
 
 #include <assert.h>
 
+#include "api/http/read/blocking.h"
 #include "api/http/read/cache.h"
 #include "api/http/read/read_client.h"
 #include "api/http/read/read_demand.h"
@@ -28,6 +29,24 @@ enum {
 bool read_is_unordered(const struct request *r)
 {
     return (r->pub.endpoint->flags & (API_UNORDERED | API_HASH)) != 0;
+}
+
+bool read_wants_gzip(const struct request *r, struct slice key)
+{
+    if (r->long_read != NULL) {
+        return r->long_read->wants_gzip;
+    }
+    if (r->exchange != NULL) {
+        return r->exchange->accepts_gzip;
+    }
+    const struct group *g = key.len > 0 ? group_find(r->loop->blocking, key) : NULL;
+    return g != NULL && group_accepts_gzip(g);
+}
+
+bool read_lacks_gzip(const struct exchange *x, const struct answer *cached)
+{
+    return x != NULL && x->accepts_gzip && !cached->gzip_tried &&
+           cached->body.len > ANSWER_LOOP_MAX;
 }
 
 static void evaluate_add_headers(const struct request *r,
@@ -253,7 +272,7 @@ void read_keep(struct request *r,
     }
 }
 
-/* A short body needs no file. It is packed here, if anybody will want that. */
+/* A short body needs no file. It is packed here, if its client accepts that. */
 static void evaluate_settle_body(struct request *r, struct answer *a)
 {
     const bool is_long = a->body.len > ANSWER_LOOP_MAX;

@@ -13,6 +13,12 @@ struct read_aim {
 
 /* Do the indexes of @r's endpoint have no order? Then each other one is news. */
 bool read_is_unordered(const struct request *r);
+/* Returns true if the client of @r accepts gzip. Without a client, @r is evaluated for the blocking
+ * queries of the group @key, and one of their clients is enough. */
+bool read_wants_gzip(const struct request *r, struct slice key);
+/* Returns true if @x, which can be NULL, accepts gzip, but @cached is uncompressed and too large to
+ * compress on the loop. The read is then evaluated again. */
+bool read_lacks_gzip(const struct exchange *x, const struct answer *cached);
 
 /* On the loop. Returns the answer, which is kept under @key if it may be; or NULL, if there is no
  * news. *@cut: it would take too long here. Then there is no answer, and of *@res only the watch

@@ -48,7 +48,7 @@ static int dispatch_open(struct exchange *x, const struct http_head *head, bool 
      * its cache of records (read_client.h). */
     if (is_cacheable && !is_rebinding && a->server->audit == NULL && a->server->limits == NULL &&
         a->server->client == NULL) {
-        struct answer *cached = read_cached(a, head, x->client);
+        struct answer *cached = read_cached(a, head, x);
         if (cached != NULL) {
             a->stats.requests++;
             x->metric = cached->metric;
