@@ -6,6 +6,7 @@
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "api/endpoints/near.h"
+#include "api/endpoints/reported_index.h"
 #include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
 #include "base/vector.h"
@@ -35,8 +36,7 @@ void catalog_nodes_find(struct api_req *r, struct api_resource *res)
 {
     if (handler_filter_ok(r, res, &filter_type_node)) {
         handler_resource(r, res, REG_W_NODES, slice_of(NULL, 0));
-        /* Clients also wait here for any change of what runs on the nodes. */
-        handler_signal(r, res, REG_W_INSTANCES, slice_of(NULL, 0));
+        handler_report_index(r, res, REG_W_INSTANCES, slice_of(NULL, 0));
     }
 }
 
@@ -246,8 +246,8 @@ void catalog_node_find(struct api_req *r, struct api_resource *res)
         handler_resource(r, res, REG_W_NODE, name);
         reg_node_services(r->reader, &it, name);
         if (!reg_node_services_next(&it, &any)) { /* as for a service without instances */
-            handler_signal(r, res, REG_W_NODES, slice_of(NULL, 0));
-            handler_signal(r, res, REG_W_INSTANCES, slice_of(NULL, 0));
+            handler_report_index(r, res, REG_W_NODES, slice_of(NULL, 0));
+            handler_report_index(r, res, REG_W_INSTANCES, slice_of(NULL, 0));
         }
         reg_iter_end(&it);
     }
@@ -344,7 +344,7 @@ void catalog_datacenters(struct api_req *r)
 
 void mesh_find(struct api_req *r, struct api_resource *res)
 {
-    handler_resource(r, res, REG_W_SERVICE, r->tail);
+    handler_report_index(r, res, REG_W_SERVICE, r->tail); /* the list is always empty */
 }
 
 void mesh_render_list(struct api_req *r, struct buf *out)

@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "api/endpoints/reported_index.h"
 #include "api/endpoints/key_listing.h"
 #include "base/text/json_emit.h"
 #include "registry/query/visibility.h"
@@ -206,7 +207,11 @@ void handler_resource(struct api_req *r,
     struct slice any;
     handler_depend(r, res, kind, name);
     if (kind != REG_W_NODES && api_param(r, "node-meta", &any)) {
-        handler_depend(r, res, REG_W_NODES, slice_of(NULL, 0));
+        if (kind == REG_W_SERVICE) { /* its key already covers the nodes of its instances */
+            handler_report_index(r, res, REG_W_NODES, slice_of(NULL, 0));
+        } else {
+            handler_depend(r, res, REG_W_NODES, slice_of(NULL, 0));
+        }
     }
     if (api_param(r, "near", &any)) {
         handler_watch(res, REG_W_COORDS, slice_of(NULL, 0)); /* another order is no news */
@@ -272,9 +277,7 @@ void handler_service_resource(struct api_req *r, struct api_resource *res)
     reg_read_select(r->reader, selects_instance, r);
     reg_instances(r->reader, &it, r->tail);
     if (!reg_instances_next_on_any_node(&it, &any)) {
-        handler_signal(r, res, REG_W_INSTANCES, slice_of(NULL, 0));
-        /* The last key is no signal if handler_watch() had to widen it. */
-        res->watch[res->n_watch - 1].index_only = res->watch[res->n_watch - 1].signal;
+        handler_report_index(r, res, REG_W_INSTANCES, slice_of(NULL, 0));
     }
     reg_iter_end(&it);
 }

@@ -5,6 +5,7 @@
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "api/endpoints/near.h"
+#include "api/endpoints/reported_index.h"
 #include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
 #include "registry/catalog/warmup.h"
@@ -43,7 +44,7 @@ void health_node_find(struct api_req *r, struct api_resource *res)
 {
     if (handler_filter_ok(r, res, &filter_type_check)) {
         handler_resource(r, res, REG_W_NODE_CHECKS, r->tail);
-        handler_signal(r, res, REG_W_CHECKS, slice_of(NULL, 0));
+        handler_report_index(r, res, REG_W_CHECKS, slice_of(NULL, 0));
     }
 }
 
@@ -58,7 +59,7 @@ void health_checks_find(struct api_req *r, struct api_resource *res)
 {
     if (handler_filter_ok(r, res, &filter_type_check)) {
         handler_resource(r, res, REG_W_SERVICE_CHECKS, r->tail);
-        handler_signal(r, res, REG_W_CHECKS, slice_of(NULL, 0));
+        handler_report_index(r, res, REG_W_CHECKS, slice_of(NULL, 0));
     }
 }
 

@@ -2,7 +2,7 @@
 
 Each test repeats rounds for CONSISTENCY_SECONDS (by default, it runs one round). A failure names
 the seed of its round, and SEED=N repeats that round. If CONSUL names a Consul binary, each query
-that wakes on Consul must also wake on Rollcall, unless its node or service does not exist.
+that wakes on Consul must also wake on Rollcall, unless its node, service or checks are missing.
 """
 
 import contextlib
@@ -166,7 +166,9 @@ def assert_crash_changes_nothing(node, paths, context):
 
 
 def names_absent_object(consul, path):
-    """Consul wakes a query for a missing node or service when a neighbour in its index changes."""
+    """Consul wakes a query for a missing object when a neighbour in its index changes."""
+    if found := re.match(r"/v1/health/(?:node|checks)/[^?]+", path):
+        return not consul.get(found[0])
     found = re.match(r"/v1/(?:catalog|health)/(node|service)(?:-services)?/([^?]+)", path)
     return found and not consul.get(f"/v1/catalog/{found[1]}/{found[2]}")
 

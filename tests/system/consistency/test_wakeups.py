@@ -54,11 +54,6 @@ CASES = {
         "/v1/health/service/absent",
         instance("absent"),
     ),
-    "other-check-wakes-the-checks-of-a-service": (
-        [instance("pay")],
-        "/v1/health/checks/pay",
-        register("s1", Check={"CheckID": "disk", "Name": "disk", "Status": "critical"}),
-    ),
 }
 
 
