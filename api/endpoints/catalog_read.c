@@ -6,6 +6,7 @@
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "api/endpoints/near.h"
+#include "api/endpoints/node_selection.h"
 #include "api/endpoints/reported_index.h"
 #include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
@@ -142,26 +143,63 @@ static void gather_instance_group(void *arg, const struct reg_service *instance,
     gather_tags(g, instance->tags);
 }
 
+struct selected_instance {
+    struct slice name;
+    struct reg_list tags;
+    size_t position; /* in the order of the nodes */
+};
+
+/* Orders instances as the store lists them: by service name without case, and then by node. */
+static int selected_instance_order(const void *a, const void *b)
+{
+    const struct selected_instance *x = a;
+    const struct selected_instance *y = b;
+    for (size_t i = 0; i < MIN(x->name.len, y->name.len); i++) {
+        const int order =
+            (unsigned char)slice_lower(x->name.p[i]) - (unsigned char)slice_lower(y->name.p[i]);
+        if (order != 0) {
+            return order;
+        }
+    }
+    if (x->name.len != y->name.len) {
+        return x->name.len < y->name.len ? -1 : 1;
+    }
+    return (x->position > y->position) - (x->position < y->position);
+}
+
 /* Gathers the instances that pass ?node-meta= and the filter @f, which can be NULL. */
 static void gather_selected(struct api_req *r, const struct filter *f, struct gather *g)
 {
-    struct row_node row = {.known = false};
+    VECTOR(struct selected_instance) selected = {0};
     struct filter_service_node view = {.datacenter = handler_datacenter(r)};
     struct buf tagged = BUF_INIT;
-    struct reg_iter it;
-    handler_select_nodes(r);
-    reg_all_instances(r->reader, &it);
-    while (reg_instances_next_on_any_node(&it, &view.service)) {
-        if (!row_node(r, &row, view.service.node)->passes) {
-            continue;
+    struct reg_iter nodes;
+    struct reg_node node;
+    reg_nodes(r->reader, &nodes);
+    while (node_selection_next(r, &nodes, &node)) {
+        struct reg_iter it;
+        reg_node_services(r->reader, &it, node.name);
+        while (reg_node_services_next(&it, &view.service)) {
+            view.node = node;
+            client_address_show_on_node(r, &view.service, &view.node, &tagged);
+            const struct selected_instance one = {view.service.name, view.service.tags,
+                                                  selected.len};
+            if ((f == NULL || filter_match(f, &view)) && !vector_push(&selected, &one)) {
+                g->failed = true;
+            }
         }
-        view.node = row.node;
-        client_address_show_on_node(r, &view.service, &view.node, &tagged);
-        if (f == NULL || filter_match(f, &view)) {
-            gather_instance_group(g, &view.service, 1);
-        }
+        reg_iter_end(&it);
     }
-    reg_iter_end(&it);
+    reg_iter_end(&nodes);
+    if (selected.len > 1) {
+        qsort(selected.items, selected.len, sizeof *selected.items, selected_instance_order);
+    }
+    for (size_t i = 0; i < selected.len; i++) {
+        const struct reg_service instance = {.name = selected.items[i].name,
+                                             .tags = selected.items[i].tags};
+        gather_instance_group(g, &instance, 1);
+    }
+    vector_fini(&selected);
     buf_fini(&tagged);
 }
 

@@ -5,6 +5,7 @@
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "api/endpoints/near.h"
+#include "api/endpoints/node_selection.h"
 #include "api/endpoints/reported_index.h"
 #include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
@@ -17,27 +18,70 @@
 
 /* ---- lists of checks ---- */
 
-/* Write the checks that @it yields and that pass the filter; with @many nodes, ?node-meta=, too. */
-static void render_checks(struct api_req *r, struct reg_iter *it, bool many, struct buf *out)
-{
-    const struct filter *f = handler_filter(r, &filter_type_check, NULL);
-    struct json j = json_to(out);
-    struct reg_check c;
+struct check_list {
+    struct api_req *r;
+    struct json json;
     struct near near;
-    if (many) {
+};
+
+static void check_list_begin(struct check_list *list, struct api_req *r, struct buf *out)
+{
+    *list = (struct check_list){.r = r, .json = json_to(out)};
+    near_begin(&list->near, r);
+    json_arr(&list->json);
+}
+
+/* Writes the checks of @it that pass the filter, and ends @it. With @tests_nodes, their nodes must
+ * also pass ?node-meta=. */
+static void check_list_add(struct check_list *list, struct reg_iter *it, bool tests_nodes)
+{
+    struct api_req *r = list->r;
+    const struct filter *f = handler_filter(r, &filter_type_check, NULL);
+    struct reg_check c;
+    if (tests_nodes) {
         handler_select_nodes(r);
     }
-    near_begin(&near, r);
-    json_arr(&j);
     while (reg_checks_next(it, &c)) {
-        if ((!many || handler_node_passes(r, c.node)) && (f == NULL || filter_match(f, &c))) {
-            near_row(&near, out, c.node);
-            render_check(&j, &c, false);
+        if ((!tests_nodes || handler_node_passes(r, c.node)) &&
+            (f == NULL || filter_match(f, &c))) {
+            near_row(&list->near, list->json.b, c.node);
+            render_check(&list->json, &c, false);
         }
     }
     reg_iter_end(it);
-    near_end(&near, out);
-    json_arr_end(&j);
+}
+
+static void check_list_end(struct check_list *list)
+{
+    near_end(&list->near, list->json.b);
+    json_arr_end(&list->json);
+}
+
+static void render_checks(struct api_req *r, struct reg_iter *it, bool tests_nodes, struct buf *out)
+{
+    struct check_list list;
+    check_list_begin(&list, r, out);
+    check_list_add(&list, it, tests_nodes);
+    check_list_end(&list);
+}
+
+/* Writes the checks of the nodes that ?node-meta= selects. A @status other than NULL limits them.
+ */
+static void render_checks_by_node(struct api_req *r, struct slice status, struct buf *out)
+{
+    struct check_list list;
+    struct reg_iter nodes;
+    struct reg_node node;
+    check_list_begin(&list, r, out);
+    reg_nodes(r->reader, &nodes);
+    while (node_selection_next(r, &nodes, &node)) {
+        struct reg_iter it;
+        reg_node_checks(r->reader, &it, node.name);
+        it.only_status = status;
+        check_list_add(&list, &it, false);
+    }
+    reg_iter_end(&nodes);
+    check_list_end(&list);
 }
 
 void health_node_find(struct api_req *r, struct api_resource *res)
@@ -86,7 +130,13 @@ void health_state_find(struct api_req *r, struct api_resource *res)
 void health_state_render(struct api_req *r, struct buf *out)
 {
     struct reg_iter it;
-    if (slice_is(r->tail, "any")) {
+    const bool is_any = slice_is(r->tail, "any");
+    /* The other states have few checks, which their own index finds faster. */
+    if (api_flag(r, "node-meta") && (is_any || slice_is(r->tail, "passing"))) {
+        render_checks_by_node(r, is_any ? slice_of(NULL, 0) : r->tail, out);
+        return;
+    }
+    if (is_any) {
         reg_all_checks(r->reader, &it);
     } else {
         reg_state_checks(r->reader, &it, r->tail);
