@@ -66,7 +66,12 @@ static void reorder(struct buf *out, struct near_row *rows, size_t n)
             rows[i].len--;
         }
     }
-    if (buf_reserve(out, end - from) == NULL) {
+    /* The copy is temporary, so the limit of a body in memory does not apply to it. */
+    const size_t max = out->max;
+    out->max = out->home == NULL ? 0 : max;
+    const bool has_room = buf_reserve(out, end - from) != NULL;
+    out->max = max;
+    if (!has_room) {
         return;
     }
     qsort(rows, n, sizeof *rows, row_cmp);
@@ -78,6 +83,7 @@ static void reorder(struct buf *out, struct near_row *rows, size_t n)
     }
     memmove(out->p + from, out->p + end, end - from);
     out->len = end;
+    buf_shrink(out); /* the response cache limits the capacity of an entry */
 }
 
 void near_end(struct near *n, struct buf *out)
