@@ -23,6 +23,7 @@
 enum {
     MERGE_GAP_MS = 4 * 60 * 1000, /* the longest time between two merged changes */
     MERGE_CANDIDATES = 8,         /* the last events of the list that a change can join */
+    DROPPED_MAX = 256,            /* events beyond the limit, after which merging stops */
     MEMBERS_NAMED = 3,
 };
 
@@ -38,6 +39,7 @@ struct slot {
 struct event_list {
     unsigned n;
     unsigned limit;
+    unsigned dropped;
     bool lists_keys;
     bool failed;
     struct slot deletion;     /* the keys that the current command deletes, if the count is not 0 */
@@ -169,7 +171,7 @@ bool event_list_accepts(const struct event_list *list, int64_t ms)
     for (unsigned i = first_candidate(list); !accepts && i < list->n; i++) {
         accepts = is_near(&list->slots[i].event, ms);
     }
-    return accepts && !list->failed;
+    return accepts && list->dropped < DROPPED_MAX && !list->failed;
 }
 
 static void event_list_add_changes(struct event *newer, const struct event *older)
@@ -410,7 +412,11 @@ static bool try_merge(struct event_list *list, const struct event *e)
 static void merge_or_append(struct event_list *list, const struct event *e)
 {
     close_opposite_groups(list, e);
-    if (try_merge(list, e) || e->count == 0 || list->n == list->limit) {
+    if (try_merge(list, e) || e->count == 0) {
+        return;
+    }
+    if (list->n == list->limit) {
+        list->dropped++;
         return;
     }
     struct slot *slot = &list->slots[list->n++];

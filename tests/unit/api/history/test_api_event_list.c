@@ -245,6 +245,21 @@ static void full_list_accepts_only_changes_that_it_can_merge(void **state)
     event_list_free(list);
 }
 
+static void full_list_stops_after_many_unrelated_events(void **state)
+{
+    (void)state;
+    struct event_list *list = event_list_new(1, false);
+    const struct event unrelated = key(1, EVENT_CHANGED, "a");
+    const struct event listed = health(LATEST, "a", REG_IS_CRITICAL, "");
+    unsigned added = 0;
+    event_list_add(list, &listed);
+    for (; added < 1000 && event_list_accepts(list, listed.ms); added++) {
+        event_list_add(list, &unrelated);
+    }
+    assert_in_range(added, 100, 500);
+    event_list_free(list);
+}
+
 static void cluster_events_are_described(void **state)
 {
     (void)state;
@@ -313,6 +328,7 @@ int main(void)
         cmocka_unit_test(keys_are_merged_by_command_and_folder),
         cmocka_unit_test(undo_is_not_merged_with_the_change),
         cmocka_unit_test(full_list_accepts_only_changes_that_it_can_merge),
+        cmocka_unit_test(full_list_stops_after_many_unrelated_events),
         cmocka_unit_test(cluster_events_are_described),
         cmocka_unit_test(revision_names_the_most_significant_difference),
         cmocka_unit_test(authors_match_by_whole_words),
