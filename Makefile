@@ -46,7 +46,8 @@ CLIENT_SRCS := $(sort $(CLIENT_OWN)) \
                                  net/credentials.c net/host.c net/http_address.c net/http_environment.c \
                                  net/http_response.c net/ip.c net/keepalive_posix.c \
                                  net/tcp_activity_posix.c net/tcp_progress_posix.c \
-                                 text/text_file.c tls/pem_hint_posix.c tls/tls_identity_ssl.c \
+                                 text/json_reader.c text/text_file.c \
+                                 tls/pem_hint_posix.c tls/tls_identity_ssl.c \
                                  tls/tls_self_check_ssl.c tls/tls_ssl.c)
 EXAMPLES    := $(sort $(wildcard client/examples/*.c))
 CLIENT_LIBS := -lhttp_parser -ljansson -lssl -lcrypto -pthread

@@ -1,14 +1,15 @@
-/* The strings stay in jansson's objects. An array that lives as long as the list has a reference to
- * each string that is needed, and the rest of the response is freed. */
+/* The response is read without a tree, because most of it is not needed. All strings of a list are
+ * copied into one buffer. That buffer moves while it grows, so the pointers are set at the end. */
 #include "client/instances.h"
 
-#include <jansson.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/hash.h"
 #include "base/net/host.h"
+#include "base/text/json_reader.h"
+#include "base/vector.h"
 #include "client/traffic_split.h"
 
 enum { FULL_PERCENT = 100 };
@@ -16,113 +17,161 @@ enum { FULL_PERCENT = 100 };
 struct instances {
     struct rollcall_instances public;
     atomic_uint refs;
-    json_t *strings;
-    const char **lists; /* the tags and meta of all, each list ended by NULL */
-    size_t n_lists;
+    struct buf text;
+    const char **strings; /* of each instance: ID, address, and tags, meta and ports with NULLs */
     struct instance_entry *items;
     const struct rollcall_instance **all;
     void *owner;
     void (*release_owner)(void *owner);
     uint64_t hash; /* of all that the user sees, and of the split */
-    bool failed;   /* while it is made: memory has run out */
 };
 
-/* ---- reading the answer ---- */
+/* ---- reading the response ---- */
 
-/* A string that outlives the answer; "" for what is none. */
-static const char *keep(struct instances *s, json_t *string)
+static const size_t end_of_list = SIZE_MAX;
+
+struct decoder {
+    struct instances *list;
+    VECTOR(size_t) offsets; /* in the text, for each element of `strings`; or end_of_list */
+    VECTOR(struct instance_entry) items;
+    bool failed;
+};
+
+static struct rj_value member_of(const struct rj_value *object, const char *name)
 {
-    const char *text = json_string_value(string);
-    if (text == NULL) {
-        return "";
+    struct rj_value value;
+    rj_members(object, &name, 1, &value);
+    return value;
+}
+
+/* Returns the elements of @v, or none if it has another type. */
+static struct rj_iter elements_of(const struct rj_value *v, enum rj_type type)
+{
+    const struct rj_value empty = {RJ_ARRAY, SLICE_LIT("[]")};
+    return rj_iter(v->type == type ? v : &empty);
+}
+
+static void add_offset(struct decoder *d, size_t offset)
+{
+    d->failed = !vector_push(&d->offsets, &offset) || d->failed;
+}
+
+/* Ends the previous string of the text, and starts one with @string. */
+static void add_string(struct decoder *d, const struct rj_value *string)
+{
+    buf_add_char(&d->list->text, '\0');
+    add_offset(d, d->list->text.len);
+    rj_string(string, &d->list->text);
+}
+
+static void add_host(struct decoder *d, const struct rj_value *address)
+{
+    struct buf *text = &d->list->text;
+    const size_t start = text->len + 1;
+    add_string(d, address);
+    if (buf_ok(text) && text->len > start) {
+        const struct slice host = host_of(slice_from(buf_slice(text), start));
+        memmove(text->p + start, host.p, host.len);
+        text->len = start + host.len;
     }
-    s->failed = json_array_append(s->strings, string) != 0 || s->failed;
-    s->hash = hash64(s->hash, slice_of(text, strlen(text) + 1));
-    return text;
 }
 
-static const char *keep_host(struct instances *s, const json_t *address)
+static uint16_t small(struct rj_value number, uint16_t least)
 {
-    const char *text = json_string_value(address);
-    const struct slice host = host_of(slice_str(text != NULL ? text : ""));
-    json_t *copy = json_stringn(host.p, host.len);
-    s->failed = s->failed || copy == NULL;
-    text = keep(s, copy);
-    json_decref(copy);
-    return s->failed ? "" : text;
+    const uint64_t value = slice_to_u64_or(number.raw, UINT64_MAX, 0);
+    return (uint16_t)MIN(MAX(value, least), UINT16_MAX);
 }
 
-static const char *const *keep_tags(struct instances *s, const json_t *tags)
+static void add_lists(struct decoder *d,
+                      const struct rj_value *tags,
+                      const struct rj_value *meta,
+                      const struct rj_value *ports)
 {
-    const char **begin = &s->lists[s->n_lists];
-    size_t i;
-    json_t *tag;
-    json_array_foreach(tags, i, tag)
-    {
-        s->lists[s->n_lists++] = keep(s, tag);
+    struct buf *text = &d->list->text;
+    struct slice key;
+    struct rj_value value;
+    for (struct rj_iter it = elements_of(tags, RJ_ARRAY); rj_next(&it, &key, &value);) {
+        add_string(d, &value);
     }
-    s->lists[s->n_lists++] = NULL;
-    return begin;
-}
-
-static const char *const *keep_meta(struct instances *s, json_t *meta)
-{
-    const char **begin = &s->lists[s->n_lists];
-    const char *key;
-    json_t *value;
-    json_object_foreach(meta, key, value)
-    {
-        const char *text = json_string_value(value);
-        json_t *pair = json_sprintf("%s=%s", key, text != NULL ? text : "");
-        s->failed = pair == NULL || s->failed;
-        s->lists[s->n_lists++] = keep(s, pair);
-        json_decref(pair);
+    add_offset(d, end_of_list);
+    for (struct rj_iter it = elements_of(meta, RJ_OBJECT); rj_next(&it, &key, &value);) {
+        const struct rj_value quoted_key = {RJ_STRING, slice_of(key.p - 1, key.len + 2)};
+        add_string(d, &quoted_key);
+        buf_add_char(text, '=');
+        rj_string(&value, text);
     }
-    s->lists[s->n_lists++] = NULL;
-    return begin;
-}
-
-static uint16_t small(const json_t *number, uint16_t least)
-{
-    json_int_t v = json_integer_value(number);
-    return v < least ? least : v > UINT16_MAX ? UINT16_MAX : (uint16_t)v;
-}
-
-static const char *const *keep_ports(struct instances *s, const json_t *ports)
-{
-    const char **begin = &s->lists[s->n_lists];
-    size_t i;
-    const json_t *port;
-    json_array_foreach(ports, i, port)
-    {
-        const char *name = json_string_value(json_object_get(port, "Name"));
-        json_t *pair = json_sprintf("%s=%u", name != NULL ? name : "",
-                                    (unsigned)small(json_object_get(port, "Port"), 0));
-        s->failed = pair == NULL || s->failed;
-        s->lists[s->n_lists++] = keep(s, pair);
-        json_decref(pair);
+    add_offset(d, end_of_list);
+    for (struct rj_iter it = elements_of(ports, RJ_ARRAY); rj_next(&it, &key, &value);) {
+        const struct rj_value name = member_of(&value, "Name");
+        add_string(d, &name);
+        buf_add_char(text, '=');
+        buf_add_u64(text, small(member_of(&value, "Port"), 0));
     }
-    s->lists[s->n_lists++] = NULL;
-    return begin;
+    add_offset(d, end_of_list);
 }
 
-static bool entry_passes(const json_t *entry)
+static bool checks_pass(const struct rj_value *checks)
 {
-    const json_t *checks = json_object_get(entry, "Checks");
-    for (size_t i = 0; i < json_array_size(checks); i++) {
-        const char *status =
-            json_string_value(json_object_get(json_array_get(checks, i), "Status"));
-        if (status != NULL && strcmp(status, "passing") != 0) {
+    struct slice key;
+    struct rj_value check;
+    for (struct rj_iter it = elements_of(checks, RJ_ARRAY); rj_next(&it, &key, &check);) {
+        const struct rj_value status = member_of(&check, "Status");
+        if (status.type == RJ_STRING && !slice_is(status.raw, "\"passing\"")) {
             return false;
         }
     }
     return true;
 }
 
-static uint32_t entry_warmup_percent(const json_t *entry)
+/* Adds the instance of @element if all its checks pass, or with @is_fallback in any case. */
+static void add_item(struct decoder *d, const struct rj_value *element, bool is_fallback)
 {
-    const json_int_t percent = json_integer_value(json_object_get(entry, "WarmupPercent"));
-    return percent > 0 && percent < FULL_PERCENT ? (uint32_t)percent : FULL_PERCENT;
+    enum { NODE, SERVICE, CHECKS, WARMUP, ENTRY_MEMBERS };
+    enum { ID, ADDRESS, PORT, WEIGHTS, TAGS, META, PORTS, SERVICE_MEMBERS };
+    static const char *const entry_names[] = {"Node", "Service", "Checks", "WarmupPercent"};
+    static const char *const service_names[] = {"ID",   "Address", "Port", "Weights",
+                                                "Tags", "Meta",    "Ports"};
+    struct rj_value entry[ENTRY_MEMBERS];
+    struct rj_value service[SERVICE_MEMBERS];
+    rj_members(element, entry_names, ENTRY_MEMBERS, entry);
+    rj_members(&entry[SERVICE], service_names, SERVICE_MEMBERS, service);
+    d->failed = d->failed || service[ID].type != RJ_STRING;
+    if (d->failed || !(is_fallback || checks_pass(&entry[CHECKS]))) {
+        return;
+    }
+    if (service[ADDRESS].type != RJ_STRING || slice_is(service[ADDRESS].raw, "\"\"")) {
+        service[ADDRESS] = member_of(&entry[NODE], "Address");
+    }
+    add_string(d, &service[ID]);
+    add_host(d, &service[ADDRESS]);
+    add_lists(d, &service[TAGS], &service[META], &service[PORTS]);
+    struct instance_entry item = {.list = d->list};
+    const uint32_t percent = small(entry[WARMUP], 0);
+    item.public.port = small(service[PORT], 0);
+    item.public.weight =
+        small(member_of(&service[WEIGHTS], is_fallback ? "Warning" : "Passing"), 1);
+    item.weight = item.public.weight * (percent > 0 ? MIN(percent, FULL_PERCENT) : FULL_PERCENT);
+    d->failed = !vector_push(&d->items, &item) || d->failed;
+}
+
+static void add_items(struct decoder *d, const struct rj_value *root, bool is_fallback)
+{
+    struct slice key;
+    struct rj_value element;
+    for (struct rj_iter it = rj_iter(root); !d->failed && rj_next(&it, &key, &element);) {
+        add_item(d, &element, is_fallback);
+    }
+}
+
+/* Returns the list at *@next, and moves *@next past its NULL. */
+static const char *const *next_list(const char ***next)
+{
+    const char **list = *next;
+    while (**next != NULL) {
+        ++*next;
+    }
+    ++*next;
+    return list;
 }
 
 static uint64_t instance_key(const struct rollcall_instance *i)
@@ -131,83 +180,56 @@ static uint64_t instance_key(const struct rollcall_instance *i)
     return hash64(hash, slice_str(i->address));
 }
 
-static void add_item(struct instances *s, const json_t *entry, const char *weight_name)
+/* Sets the pointers and the hashes of the complete list. Returns false without memory. */
+static bool link_items(const struct decoder *d)
 {
-    const json_t *service = json_object_get(entry, "Service");
-    json_t *address = json_object_get(service, "Address");
-    const char *own = json_string_value(address);
-    if (own == NULL || own[0] == '\0') {
-        address = json_object_get(json_object_get(entry, "Node"), "Address");
+    struct instances *s = d->list;
+    s->strings = calloc(d->offsets.len + 1, sizeof s->strings[0]);
+    s->all = calloc(d->items.len + 1, sizeof s->all[0]);
+    if (s->strings == NULL || s->all == NULL) {
+        return false;
     }
-    struct instance_entry *item = &s->items[s->public.count];
-    item->list = s;
-    item->public = (struct rollcall_instance){
-        .id = keep(s, json_object_get(service, "ID")),
-        .address = keep_host(s, address),
-        .port = small(json_object_get(service, "Port"), 0),
-        .weight = small(json_object_get(json_object_get(service, "Weights"), weight_name), 1),
-        .tags = keep_tags(s, json_object_get(service, "Tags")),
-        .meta = keep_meta(s, json_object_get(service, "Meta")),
-        .ports = keep_ports(s, json_object_get(service, "Ports")),
-    };
-    item->key = instance_key(&item->public);
-    item->weight = item->public.weight * entry_warmup_percent(entry);
-    s->all[s->public.count++] = &item->public;
-    const uint16_t numbers[] = {item->public.port, item->public.weight};
-    s->hash = hash64(s->hash, slice_of((const char *)numbers, sizeof numbers));
+    for (size_t i = 0; i < d->offsets.len; i++) {
+        const size_t offset = d->offsets.items[i];
+        s->strings[i] = offset == end_of_list ? NULL : s->text.p + offset;
+    }
+    s->hash = hash64(0, buf_slice(&s->text));
+    s->public.all = s->all;
+    const char **next = s->strings;
+    for (size_t i = 0; i < d->items.len; i++) {
+        struct rollcall_instance *instance = &s->items[i].public;
+        instance->id = *next++;
+        instance->address = *next++;
+        instance->tags = next_list(&next);
+        instance->meta = next_list(&next);
+        instance->ports = next_list(&next);
+        s->items[i].key = instance_key(instance);
+        s->all[s->public.count++] = instance;
+        const uint16_t numbers[] = {instance->port, instance->weight};
+        s->hash = hash64(s->hash, slice_of((const char *)numbers, sizeof numbers));
+    }
+    return true;
 }
 
-static void add_items(struct instances *s, const json_t *root, bool passing)
-{
-    for (size_t i = 0; i < json_array_size(root); i++) {
-        const json_t *entry = json_array_get(root, i);
-        if (entry_passes(entry) == passing) {
-            add_item(s, entry, passing ? "Passing" : "Warning");
-        }
-    }
-}
-
-/* How many pointers the lists of all take, their ends among them. */
-static size_t count_lists(const json_t *root)
-{
-    size_t n = 0;
-    size_t i;
-    const json_t *entry;
-    json_array_foreach(root, i, entry)
-    {
-        const json_t *service = json_object_get(entry, "Service");
-        n += json_array_size(json_object_get(service, "Tags")) + 1;
-        n += json_object_size(json_object_get(service, "Meta")) + 1;
-        n += json_array_size(json_object_get(service, "Ports")) + 1;
-    }
-    return n;
-}
-
-static struct instances *make(const json_t *root)
+static struct instances *make(const struct rj_value *root)
 {
     struct instances *s = calloc(1, sizeof *s);
     if (s == NULL) {
         return NULL;
     }
-    size_t n = json_array_size(root);
+    struct decoder d = {.list = s};
     atomic_init(&s->refs, 1);
-    s->strings = json_array();
-    s->lists = calloc(count_lists(root) + 1, sizeof s->lists[0]);
-    s->items = calloc(n + 1, sizeof s->items[0]);
-    s->all = calloc(n + 1, sizeof s->all[0]);
-    if (s->strings == NULL || s->lists == NULL || s->items == NULL || s->all == NULL) {
+    add_items(&d, root, false);
+    if (d.items.len == 0) {
+        add_items(&d, root, true);
+    }
+    buf_add_char(&s->text, '\0');
+    s->items = d.items.items;
+    if (d.failed || !buf_ok(&s->text) || !link_items(&d)) {
         instances_unref(s);
-        return NULL;
+        s = NULL;
     }
-    s->public.all = s->all;
-    add_items(s, root, true);
-    if (s->public.count == 0) {
-        add_items(s, root, false);
-    }
-    if (s->failed) {
-        instances_unref(s);
-        return NULL;
-    }
+    vector_fini(&d.offsets);
     return s;
 }
 
@@ -232,24 +254,11 @@ static void instances_apply_split(struct instances *s, const struct traffic_spli
     }
 }
 
-static bool looks_right(const json_t *root)
-{
-    size_t i;
-    const json_t *entry;
-    json_array_foreach(root, i, entry)
-    {
-        if (!json_is_string(json_object_get(json_object_get(entry, "Service"), "ID"))) {
-            return false;
-        }
-    }
-    return json_is_array(root);
-}
-
 struct instances *instances_decode(struct slice body, struct slice split)
 {
-    json_t *root = json_loadb(body.p, body.len, JSON_ALLOW_NUL, NULL);
-    struct instances *s = looks_right(root) ? make(root) : NULL;
-    json_decref(root);
+    struct rj_value root;
+    const bool is_list = rj_parse_nested(body, RJ_DEPTH_MAX, &root) && root.type == RJ_ARRAY;
+    struct instances *s = is_list ? make(&root) : NULL;
     if (s != NULL) {
         const struct traffic_split parsed = traffic_split_parse(split);
         instances_apply_split(s, &parsed);
@@ -271,8 +280,8 @@ void instances_unref(struct instances *s)
         if (s->owner != NULL) {
             s->release_owner(s->owner);
         }
-        json_decref(s->strings);
-        free(s->lists);
+        buf_fini(&s->text);
+        free(s->strings);
         free(s->items);
         free(s->all);
         free(s);

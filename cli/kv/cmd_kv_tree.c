@@ -12,6 +12,7 @@
 #include "base/escape.h"
 #include "base/text/json.h"
 #include "base/text/json_member.h"
+#include "base/text/json_reader.h"
 #include "cli/input.h"
 #include "cli/kv/kv.h"
 #include "cli/show.h"
@@ -41,13 +42,13 @@ static bool key_reads_as(struct slice bytes, struct slice text)
 /* The form of the names in a response. */
 enum key_form { KEYS_EXACT, KEYS_BASE64, KEYS_REPLACED };
 
+enum { ENTRY_KEY, ENTRY_FLAGS, ENTRY_VALUE, ENTRY_PURGED, ENTRY_MEMBERS };
+
 static void add_tree_entry(struct buf *out,
-                           const json_t *entry,
+                           const struct rj_value entry[ENTRY_MEMBERS],
                            struct buf *key,
                            enum key_form form)
 {
-    uint64_t flags = 0;
-    (void)input_u64(json_object_get(entry, "Flags"), &flags); /* stays 0 */
     struct json j = json_to(out);
     buf_add_str(out, "\n\t{\n\t\t\"key\": ");
     const size_t start = out->len;
@@ -57,32 +58,39 @@ static void add_tree_entry(struct buf *out,
             "Warning: exported a name that is not valid UTF-8 as %.*s. Its exact bytes are in "
             "key_base64, which Consul does not import",
             SLICE_ARGS(slice_from(buf_slice(out), start)));
-        buf_printf(out, ",\n\t\t\"key_base64\": \"%s\"", object_str(entry, "Key"));
-    } else if (form == KEYS_REPLACED && strstr(object_str(entry, "Key"), "\uFFFD") != NULL) {
+        buf_printf(out, ",\n\t\t\"key_base64\": %.*s", SLICE_ARGS(entry[ENTRY_KEY].raw));
+    } else if (form == KEYS_REPLACED && strstr(cli_string(key), "\uFFFD") != NULL) {
         (void)cli_error(
             "Warning: exported a name that is not valid UTF-8 as %s. If several names become "
             "equal, an import keeps only one of these keys. Consul does not return the exact names",
-            object_str(entry, "Key"));
+            cli_string(key));
     }
-    buf_printf(out, ",\n\t\t\"flags\": %llu,\n\t\t\"value\": \"%s\"\n\t}",
-               (unsigned long long)flags, object_str(entry, "Value"));
+    buf_add_str(out, ",\n\t\t\"flags\": ");
+    buf_add_u64(out, slice_to_u64_or(entry[ENTRY_FLAGS].raw, UINT64_MAX, 0));
+    buf_add_str(out, ",\n\t\t\"value\": \"");
+    rj_string(&entry[ENTRY_VALUE], out);
+    buf_add_str(out, "\"\n\t}");
 }
 
-static int print_tree(struct cli_call *call, const json_t *list, enum key_form form)
+static int print_tree(struct cli_call *call, const struct rj_value *list, enum key_form form)
 {
+    static const char *const names[] = {"Key", "Flags", "Value", "Purged"};
     size_t n = 0;
     int omitted = 0;
     struct buf *key = cli_buf(call);
+    struct slice unused;
+    struct rj_value element;
     buf_add_char(&call->out, '[');
-    for (size_t i = 0; i < json_array_size(list); i++) {
-        const json_t *entry = json_array_get(list, i);
+    for (struct rj_iter it = rj_iter(list); rj_next(&it, &unused, &element);) {
+        struct rj_value entry[ENTRY_MEMBERS];
+        rj_members(&element, names, ENTRY_MEMBERS, entry);
         buf_reset(key);
-        buf_add_slice(key, string_of(json_object_get(entry, "Key")));
+        rj_string(&entry[ENTRY_KEY], key);
         if (!buf_ok(key) || (form == KEYS_BASE64 && input_base64(key) != 0)) {
             buf_reset(&call->out);
             return cli_error("Error! Cannot parse the agent's response");
         }
-        if (object_bool(entry, "Purged")) {
+        if (slice_is(entry[ENTRY_PURGED].raw, "true")) {
             omitted = cli_error("Error! Omitted %s, because its value at that time was purged",
                                 cli_string(key));
             continue;
@@ -125,10 +133,13 @@ static int export_run(struct cli_call *call)
     if (q == NULL || cli_report_filtered(q, "keys") != 0) {
         return 1;
     }
-    if (q->response.status != 404 && !json_is_array(cli_json(q))) {
+    const struct slice body =
+        q->response.status == 404 ? SLICE_LIT("[]") : buf_slice(&q->response.body);
+    struct rj_value list;
+    if (!rj_parse(body, &list) || list.type != RJ_ARRAY) {
         return cli_error("Error! Cannot parse the agent's response");
     }
-    return print_tree(call, q->json, form);
+    return print_tree(call, &list, form);
 }
 
 const struct cli_command cli_kv_export = {

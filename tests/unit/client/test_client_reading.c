@@ -53,6 +53,27 @@ static void instances_are_read_with_address_tags_and_meta(void **state)
     instances_unref(s);
 }
 
+static void escapes_are_decoded_and_other_types_are_ignored(void **state)
+{
+    (void)state;
+    struct instances *s = instances_decode(
+        SLICE_LIT("[{\"Service\":{\"ID\":\"a\\u003cb\\\"\",\"Port\":-1,\"Ports\":{\"x\":1},"
+                  "\"Tags\":[\"\\u2028\\ud83d\\ude00\",\"\\ud83d\",7],"
+                  "\"Meta\":{\"k\\u0026\":\"\\n\"}}}]"),
+        SLICE_LIT(""));
+    assert_non_null(s);
+    const struct rollcall_instance *a = instances_public(s)->all[0];
+    assert_string_equal(a->id, "a<b\"");
+    assert_string_equal(a->address, "");
+    assert_int_equal(a->port, 0);
+    assert_null(a->ports[0]);
+    assert_string_equal(a->tags[0], "\u2028\U0001F600");
+    assert_string_equal(a->tags[1], "\uFFFD");
+    assert_string_equal(a->tags[2], "");
+    assert_string_equal(a->meta[0], "k&=\n");
+    instances_unref(s);
+}
+
 static void what_is_no_list_of_instances_is_refused(void **state)
 {
     (void)state;
@@ -341,6 +362,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(instances_are_read_with_address_tags_and_meta),
+        cmocka_unit_test(escapes_are_decoded_and_other_types_are_ignored),
         cmocka_unit_test(what_is_no_list_of_instances_is_refused),
         cmocka_unit_test(sets_are_equal_when_the_user_sees_the_same),
         cmocka_unit_test(instances_with_a_warning_serve_only_if_none_passes),

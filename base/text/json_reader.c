@@ -1,8 +1,9 @@
 /* skip() finds the end of a value and refuses what is none; everything else trusts what it passed.
  * */
-#include "registry/routes/route_json.h"
+#include "base/text/json_reader.h"
 
 #include "base/encoding.h"
+#include "base/utf8.h"
 
 static const char *skip(const char *p, const char *end, unsigned depth, enum rj_type *type);
 
@@ -181,25 +182,83 @@ bool rj_next(struct rj_iter *it, struct slice *key, struct rj_value *out)
     return true;
 }
 
+static uint32_t rj_hex_unit(const char *p)
+{
+    return (uint32_t)(hex_value(p[0]) << 12 | hex_value(p[1]) << 8 | hex_value(p[2]) << 4 |
+                      hex_value(p[3]));
+}
+
+/* Appends the character of the \u escape at @p, and returns the end of the escape. */
+static const char *rj_add_unicode(struct buf *out, const char *p, bool as_utf8)
+{
+    uint32_t code = rj_hex_unit(p + 2);
+    p += 6;
+    if (!as_utf8) {
+        buf_add_char(out, code < 0x80 ? (char)code : '\x80');
+        return p;
+    }
+    if (code >> 10 == 0xd800 >> 10 && p[0] == '\\' && p[1] == 'u' &&
+        rj_hex_unit(p + 2) >> 10 == 0xdc00 >> 10) {
+        code = 0x10000 + ((code & 0x3ff) << 10) + (rj_hex_unit(p + 2) & 0x3ff);
+        p += 6;
+    }
+    char bytes[4];
+    buf_add(out, bytes, utf8_put(code >= 0xd800 && code <= 0xdfff ? 0xfffd : code, bytes));
+    return p;
+}
+
+static void rj_unescape(struct buf *out, struct slice quoted, bool as_utf8)
+{
+    static const char from[] = "\"\\/bfnrt";
+    static const char to[] = "\"\\/\b\f\n\r\t";
+    const char *p = quoted.p + 1;
+    const char *end = quoted.p + quoted.len - 1;
+    for (const char *escape; (escape = memchr(p, '\\', (size_t)(end - p))) != NULL;) {
+        buf_add(out, p, (size_t)(escape - p));
+        if (escape[1] == 'u') {
+            p = rj_add_unicode(out, escape, as_utf8);
+        } else {
+            buf_add_char(out, to[strchr(from, escape[1]) - from]);
+            p = escape + 2;
+        }
+    }
+    if (p < end) {
+        buf_add(out, p, (size_t)(end - p));
+    }
+}
+
 void rj_text(const struct rj_value *v, struct buf *out)
 {
-    if (v->type != RJ_STRING) {
+    if (v->type == RJ_STRING) {
+        rj_unescape(out, v->raw, false);
+    } else {
         buf_add_slice(out, v->raw);
+    }
+}
+
+void rj_string(const struct rj_value *v, struct buf *out)
+{
+    if (v->type == RJ_STRING) {
+        rj_unescape(out, v->raw, true);
+    }
+}
+
+void rj_members(const struct rj_value *object,
+                const char *const *names,
+                size_t n,
+                struct rj_value *out)
+{
+    struct slice key;
+    struct rj_value value;
+    memset(out, 0, n * sizeof *out);
+    if (object->type != RJ_OBJECT) {
         return;
     }
-    const char *end = v->raw.p + v->raw.len - 1;
-    for (const char *p = v->raw.p + 1; p < end; p++) {
-        static const char from[] = "\"\\/bfnrt";
-        static const char to[] = "\"\\/\b\f\n\r\t";
-        if (*p != '\\') {
-            buf_add_char(out, *p);
-        } else if (*++p != 'u') {
-            buf_add_char(out, to[strchr(from, *p) - from]);
-        } else {
-            int c = hex_value(p[1]) << 12 | hex_value(p[2]) << 8 | hex_value(p[3]) << 4 |
-                    hex_value(p[4]);
-            buf_add_char(out, c < 0x80 ? (char)c : '\x80');
-            p += 4;
+    for (struct rj_iter it = rj_iter(object); rj_next(&it, &key, &value);) {
+        for (size_t i = 0; i < n; i++) {
+            if (slice_is(key, names[i])) {
+                out[i] = value;
+            }
         }
     }
 }
