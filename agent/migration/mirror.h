@@ -5,7 +5,7 @@
 
 #include "api/migration/node_content.h"
 #include "base/hash_map.h"
-#include "registry/routes/route_json.h"
+#include "base/text/json_reader.h"
 
 struct migrator;
 

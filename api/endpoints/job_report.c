@@ -6,8 +6,8 @@
 
 #include "base/clock.h"
 #include "base/date.h"
+#include "base/text/json_reader.h"
 #include "registry/core/age.h"
-#include "registry/routes/route_json.h"
 
 enum { KEYS_PER_REPORT = 3 }; /* limits a scan: the report, its companion and an expired key */
 

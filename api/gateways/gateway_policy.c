@@ -8,11 +8,11 @@
 
 #include "base/hash.h"
 #include "base/hash_map.h"
+#include "base/text/json_reader.h"
 #include "base/text/suggest.h"
 #include "base/text/syntax_error.h"
 #include "base/vector.h"
 #include "registry/routes/route_check.h"
-#include "registry/routes/route_json.h"
 
 enum { POSITION_SIZE = 64, PLUGIN_NAME_MAX = 64 };
 

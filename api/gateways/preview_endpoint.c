@@ -5,7 +5,7 @@
 #include "api/gateways/handlers.h"
 #include "api/gateways/route_backend.h"
 #include "base/text/json_emit.h"
-#include "registry/routes/route_json.h"
+#include "base/text/json_reader.h"
 #include "registry/routes/route_preview.h"
 
 /* ---- reads ---- */

@@ -8,7 +8,7 @@
 #include "api/gateways/lossy_report.h"
 #include "api/http/endpoint.h"
 #include "base/text/json.h"
-#include "registry/routes/route_json.h"
+#include "base/text/json_reader.h"
 
 struct reg_route;
 struct settings_cache;

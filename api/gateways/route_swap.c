@@ -6,7 +6,7 @@
 
 #include "api/endpoints/common.h"
 #include "api/gateways/held_routes.h"
-#include "registry/routes/route_json.h"
+#include "base/text/json_reader.h"
 #include "registry/routes/route_message.h"
 #include "registry/routes/route_text.h"
 

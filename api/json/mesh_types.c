@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "registry/routes/route_json.h"
+#include "base/text/json_reader.h"
 
 /* The nesting limit of free-form values. JSON libraries reject responses that nest too deeply. */
 enum { FREE_DEPTH_MAX = 64 };

@@ -7,8 +7,8 @@
 #include "base/clock.h"
 #include "base/log/problems.h"
 #include "base/text/json_emit.h"
+#include "base/text/json_reader.h"
 #include "registry/routes/route_check.h"
-#include "registry/routes/route_json.h"
 
 /* A snapshot may be one interval late, within these limits. The upper one covers a slow download,
  * and the hour by which daylight saving time moves a cron job. */

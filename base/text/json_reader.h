@@ -4,7 +4,6 @@
  * The state machine uses this reader, so the texts that it accepts must not change. */
 #ifndef BASE_TEXT_JSON_READER_H_
 #define BASE_TEXT_JSON_READER_H_
-#define REGISTRY_ROUTE_JSON_H_ /* registry/routes/route_json.h declares a subset of this file */
 
 #include "base/buf.h"
 

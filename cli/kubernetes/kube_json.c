@@ -5,9 +5,9 @@
 #include <unistd.h>
 
 #include "base/encoding.h"
+#include "base/text/json_reader.h"
 #include "base/utf8.h"
 #include "cli/command.h"
-#include "registry/routes/route_json.h"
 
 static void kube_require(bool allocated)
 {

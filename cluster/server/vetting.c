@@ -3,6 +3,7 @@
 #include "cluster/server/vetting.h"
 
 #include "base/net/ip.h"
+#include "base/text/json_reader.h"
 #include "base/utf8.h"
 #include "registry/acl/acl_denial.h"
 #include "registry/catalog/agent_marks.h"
@@ -11,7 +12,6 @@
 #include "registry/machine/command_table.h"
 #include "registry/machine/write_scope.h"
 #include "registry/ports.h"
-#include "registry/routes/route_json.h"
 
 enum {
     VERSION_TEXT_MAX = 31,

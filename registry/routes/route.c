@@ -2,13 +2,13 @@
  * fixed number of bytes, so that two contents are compared as bytes. */
 #include "registry/routes/route.h"
 
+#include "base/text/json_reader.h"
 #include "registry/codec.h"
 #include "registry/core/reader_state.h"
 #include "registry/gc/live.h"
 #include "registry/query/rows.h"
 #include "registry/query/scan.h"
 #include "registry/routes/route_check.h"
-#include "registry/routes/route_json.h"
 #include "registry/routes/route_preview.h"
 #include "registry/storage/mvcc.h"
 

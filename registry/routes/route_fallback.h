@@ -15,8 +15,8 @@
 #ifndef REGISTRY_ROUTES_ROUTE_FALLBACK_H_
 #define REGISTRY_ROUTES_ROUTE_FALLBACK_H_
 
+#include "base/text/json_reader.h"
 #include "registry/query/query.h"
-#include "registry/routes/route_json.h"
 #include "registry/routes/route_protect.h"
 
 #define ROUTE_FALLBACK_PREFIX "rollcall/fallback/"

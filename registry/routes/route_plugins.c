@@ -1,7 +1,7 @@
 /* APISIX has an object with a member for each plugin, and Kong a list of objects with a name. */
 #include "registry/routes/route_plugins.h"
 
-#include "registry/routes/route_json.h"
+#include "base/text/json_reader.h"
 
 static bool plugins_name_has(struct slice name, const char *const *parts)
 {

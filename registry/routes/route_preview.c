@@ -4,8 +4,8 @@
 
 #include "base/hash.h"
 #include "base/text/json_emit.h"
+#include "base/text/json_reader.h"
 #include "registry/routes/route_check.h"
-#include "registry/routes/route_json.h"
 #include "registry/routes/route_publish.h"
 
 enum { ID_PREFIX_SIZE = sizeof ROUTE_PREVIEW_ID "0123456789ab:" };

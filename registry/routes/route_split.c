@@ -1,9 +1,9 @@
 #include "registry/routes/route_split.h"
 
 #include "base/text/json_emit.h"
+#include "base/text/json_reader.h"
 #include "registry/core/reader.h"
 #include "registry/routes/route_check.h"
-#include "registry/routes/route_json.h"
 #include "registry/routes/route_publish.h"
 
 #define SPLIT_EXAMPLE "{\"Splits\": [{\"Tag\": \"stable\", \"Weight\": 100}]}"

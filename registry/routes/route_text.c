@@ -7,10 +7,10 @@
 
 #include "base/duration.h"
 #include "base/hash.h"
+#include "base/text/json_reader.h"
 #include "registry/core/state.h"
 #include "registry/routes/route_check.h"
 #include "registry/routes/route_closure.h"
-#include "registry/routes/route_json.h"
 
 enum { NAME_MAX = 64 };
 

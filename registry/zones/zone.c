@@ -4,8 +4,8 @@
 
 #include <stdint.h>
 
+#include "base/text/json_reader.h"
 #include "registry/query/visibility.h"
-#include "registry/routes/route_json.h"
 
 static struct slice zone_of_locality(struct slice locality)
 {

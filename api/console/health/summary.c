@@ -1,7 +1,7 @@
 /* Searches a JSON body for the field that best describes the failure. */
 #include "api/console/health/summary.h"
 
-#include "registry/routes/route_json.h"
+#include "base/text/json_reader.h"
 
 enum { SUMMARY_MAX = 160 }; /* bytes */
 

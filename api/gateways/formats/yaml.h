@@ -6,7 +6,7 @@
 #ifndef API_GATEWAYS_FORMATS_YAML_H_
 #define API_GATEWAYS_FORMATS_YAML_H_
 
-#include "registry/routes/route_json.h"
+#include "base/text/json_reader.h"
 
 /* Appends @value as a list item, whose further lines have @indent spaces. The recursion is limited
  * by the depth that rj_parse() accepts. */

@@ -9,8 +9,8 @@
 #include "api/endpoints/job_report.h"
 #include "api/gateways/reports/gateway_report.h"
 #include "base/text/json.h"
+#include "base/text/json_reader.h"
 #include "registry/routes/route.h"
-#include "registry/routes/route_json.h"
 
 enum report_member {
     REPORT_FORMAT,

@@ -22,8 +22,8 @@
 #include "api/http/forward/mirror_barrier.h"
 #include "api/http/read/read.h"
 #include "base/hash.h"
+#include "base/text/json_reader.h"
 #include "registry/acl/acl_object.h"
-#include "registry/routes/route_json.h"
 
 enum {
     GATE_POLL_MS = 50,

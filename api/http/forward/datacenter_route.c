@@ -5,7 +5,7 @@
 #include "api/http/forward/primary_write.h"
 #include "api/http/forward/query_failover.h"
 #include "api/http/request/tunnel_origin.h"
-#include "registry/routes/route_json.h"
+#include "base/text/json_reader.h"
 
 static struct slice datacenter_route_other(const struct request *r, struct slice name)
 {

@@ -11,7 +11,7 @@
 #include "api/http/forward/forward_response.h"
 #include "api/http/forward/tunnel_pool.h"
 #include "api/http/request/request.h"
-#include "registry/routes/route_json.h"
+#include "base/text/json_reader.h"
 
 /* Creates the forwarding state of a loop. @source is NULL on a client agent, and is borrowed
  * otherwise. Returns NULL without memory. */

@@ -10,9 +10,9 @@
 #include "base/clock.h"
 #include "base/encoding.h"
 #include "base/rand.h"
+#include "base/text/json_reader.h"
 #include "registry/acl/acl_local_deletion.h"
 #include "registry/acl/acl_replica.h"
-#include "registry/routes/route_json.h"
 
 enum {
     REPLICATION_WAIT_MS = 2000,

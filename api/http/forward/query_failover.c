@@ -6,9 +6,9 @@
 #include "api/http/forward/datacenter_pool.h"
 #include "api/http/request/response.h"
 #include "base/encoding.h"
+#include "base/text/json_reader.h"
 #include "registry/prepared/prepared_access.h"
 #include "registry/prepared/prepared_failover.h"
-#include "registry/routes/route_json.h"
 
 #define EXECUTE_SUFFIX SLICE_LIT("/execute")
 

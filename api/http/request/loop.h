@@ -101,7 +101,6 @@ struct api_loop {
     unsigned n_long_reads;
     bool long_read_at_work;
     bool has_waiters_ahead; /* read_recheck_ahead() has work */
-    bool wants_gzip; /* some client accepts gzip */
     uint64_t leader_missing_at_ms; /* the start of read_recheck_leader()'s timeout, or 0 */
     struct list requests_free;
     unsigned n_requests_free;

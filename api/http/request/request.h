@@ -36,7 +36,7 @@ struct long_read_context {
     struct rng rng;
     bool known_leader;
     uint64_t last_contact_ms;
-    bool wants_gzip;  /* some client of the loop accepts gzip */
+    bool wants_gzip;  /* a client that waits for the response accepts gzip */
     struct slice key; /* of the response in the cache */
 };
 
