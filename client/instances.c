@@ -59,9 +59,14 @@ static void add_offset(struct decoder *d, size_t offset)
 /* Ends the previous string of the text, and starts one with @string. */
 static void add_string(struct decoder *d, const struct rj_value *string)
 {
-    buf_add_char(&d->list->text, '\0');
-    add_offset(d, d->list->text.len);
-    rj_string(string, &d->list->text);
+    struct buf *text = &d->list->text;
+    buf_add_char(text, '\0');
+    const size_t start = text->len;
+    add_offset(d, start);
+    rj_string(string, text);
+    if (buf_ok(text)) { /* a NUL would hide the "=" that can follow */
+        text->len = start + slice_before_nul(slice_from(buf_slice(text), start)).len;
+    }
 }
 
 static void add_host(struct decoder *d, const struct rj_value *address)

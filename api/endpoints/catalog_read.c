@@ -283,6 +283,9 @@ void catalog_node_find(struct api_req *r, struct api_resource *res)
         const struct slice name = res->missing ? r->tail : api_copy(r, n.name);
         handler_resource(r, res, REG_W_NODE, name);
         reg_node_services(r->reader, &it, name);
+        if (res->missing) { /* the query may name an ID, which is no watch key */
+            handler_signal(r, res, REG_W_NODES, slice_of(NULL, 0));
+        }
         if (!reg_node_services_next(&it, &any)) { /* as for a service without instances */
             handler_report_index(r, res, REG_W_NODES, slice_of(NULL, 0));
             handler_report_index(r, res, REG_W_INSTANCES, slice_of(NULL, 0));

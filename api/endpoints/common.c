@@ -161,7 +161,7 @@ void handler_watch(struct api_resource *res, enum reg_watch_kind kind, struct sl
          * after every commit, and still returns only when its index has changed. */
         res->watch[API_WATCH_MAX - 1].kind = REG_W_ANY;
         res->watch[API_WATCH_MAX - 1].name = slice_of(NULL, 0);
-        res->watch[API_WATCH_MAX - 1].signal = false;
+        res->watch[API_WATCH_MAX - 1].signal = res->watch[API_WATCH_MAX - 1].index_only = false;
         return;
     }
     res->watch[res->n_watch].kind = kind;

@@ -166,7 +166,7 @@ static void parked_answer_overdue(struct api_loop *a, struct waiter *w)
     group_pin(g);
     waiter_unpark(w);
     struct answer *answer = same ? parked_find_cached(a, g) : NULL;
-    answer = answer != NULL && read_lacks_gzip(x, answer) ? NULL : answer;
+    answer = answer != NULL && !a->stopping && read_lacks_gzip(x, answer) ? NULL : answer;
     struct request *r = answer == NULL && still ? parked_reopen(a, g, who) : NULL;
     if (answer != NULL) {
         exchange_answer(x, answer, false);

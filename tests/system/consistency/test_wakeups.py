@@ -5,6 +5,8 @@ import pytest
 from tests.system.consistency.blocking_queries import Queries
 from tests.system.consistency.workload import WAKE_S, Write
 
+NODE_ID = "40e4a748-2192-161a-0510-9bf59fe950b5"
+
 
 def register(node, **fields):
     return Write("PUT", "/v1/catalog/register", {"Node": node, "Address": "10.0.0.1", **fields})
@@ -48,6 +50,11 @@ CASES = {
         [key("a", "1"), key("b", "1")],
         "/v1/kv/config/orders/?recurse",
         key("a", "2"),
+    ),
+    "registration-wakes-a-node-that-is-named-by-its-id": (
+        [instance("pay")],
+        f"/v1/catalog/node/{NODE_ID}",
+        register("s2", ID=NODE_ID),
     ),
     "first-instance-wakes-an-absent-service": (
         [instance("pay")],
