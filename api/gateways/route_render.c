@@ -61,7 +61,9 @@ void route_render(struct api_req *r,
 }
 
 /* Returns a hash that is equal for requests that get the same configuration from @table. */
-static uint64_t shared_request_hash(struct api_req *r, const struct route_table *table)
+static uint64_t shared_request_hash(struct api_req *r,
+                                    const struct route_format *format,
+                                    const struct route_table *table)
 {
     static const char *const ignored[] = {"gateway", "known_hash", "index",
                                           "wait",    "node",       "version"};
@@ -76,6 +78,9 @@ static uint64_t shared_request_hash(struct api_req *r, const struct route_table 
     }
     struct route_query query;
     route_query_get(r, &query);
+    if (format->policy_section != NULL) { /* a rule of the policy can name the gateway */
+        hash = hash64_mix(hash64(hash, query.gateway));
+    }
     for (unsigned i = 0; i < table->n; i++) {
         hash = route_query_assigns(&query, &table->routes[i]) ? hash : hash64_mix(hash + i + 1);
     }
@@ -107,7 +112,7 @@ void route_render_shared(struct api_req *r, const struct route_format *format, s
         out->failed = true; /* the read restarts on a thread */
         return;
     }
-    const uint64_t request = shared_request_hash(r, table) + (uint64_t)cached.origin_ns;
+    const uint64_t request = shared_request_hash(r, format, table) + (uint64_t)cached.origin_ns;
     pthread_mutex_lock(&shared_lock);
     struct shared_text *shared = shared_find(request);
     if (shared->request != request || shared->state != cached.hash) {

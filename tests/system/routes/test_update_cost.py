@@ -139,3 +139,16 @@ def test_gateways_of_a_large_site_share_only_equal_configurations(server):
             envoy.poll("clusters")
             assert len(envoy.clusters["service-00000000@rollcall"]) == 9 + (status == "passing")
         assert ["a@rollcall" in each.clusters for each in envoys] == [True, False, False]
+
+
+@pytest.mark.long
+def test_gateways_of_a_large_site_get_their_own_plugins(server):
+    node = server({"history": {"max_size": 0}})
+    fill_routed(node, 4200)
+    rule = {"Gateway": "one", "APISIX": {"Plugins": {"cors": {}}}}
+    rule["Kong"] = {"Plugins": {"cors": {}}}
+    node.put("/v1/routes/policy", {"Rules": [rule]})
+    for name in ("apisix-json", "kong"):
+        for gateway in ("one", "two", "one"):
+            response = node.request("GET", f"/v1/routes/render/{name}?gateway={gateway}")
+            assert (response.status, '"cors"' in response.text) == (200, gateway == "one")
