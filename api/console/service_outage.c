@@ -46,7 +46,7 @@ static bool service_uses_last_resort(struct api_req *r, const struct view *v)
         return false;
     }
     if (service_routes(r, v->service->name) > 0) {
-        route_last_resort(r, v->service->name, &found);
+        route_last_resort(r, v->service->name, NULL, &found);
     } else {
         last_resort_for_lookups(r->reader, v->service->name, &found);
     }

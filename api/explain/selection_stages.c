@@ -55,7 +55,7 @@ void explain_load_selection(struct explain *x)
 {
     explain_load_split(x);
     if (x->interface == EXPLAIN_GATEWAY) {
-        route_last_resort(x->r, x->service, &x->last_resort);
+        route_last_resort(x->r, x->service, NULL, &x->last_resort);
     } else {
         last_resort_for_lookups(x->r->reader, x->service, &x->last_resort);
     }

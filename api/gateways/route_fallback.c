@@ -61,11 +61,37 @@ unsigned route_fallback_list(struct api_req *r,
     return count;
 }
 
-void route_last_resort(struct api_req *r, struct slice service, struct last_resort *out)
+static bool fallback_serves(struct api_req *r, const struct reg_route *route)
 {
-    const struct slice any = {NULL, 0};
+    return route_fallback_list(r, route->service, route->subset, route->port, api_buf(r)) > 0;
+}
+
+static bool fallback_serves_all_routes(struct api_req *r, struct slice service)
+{
+    struct reg_iter it;
+    struct reg_route route;
+    struct reg_route checked = {.service = {NULL, 0}};
+    bool serves = r->server->has_route_fallback;
+    reg_routes(r->reader, &it, service);
+    while (serves && reg_routes_next(&it, &route)) {
+        if (checked.service.len == 0 || !slice_eq(checked.subset, route.subset) ||
+            !slice_eq(checked.port, route.port)) {
+            serves = fallback_serves(r, &route);
+            checked = route;
+        }
+    }
+    reg_iter_end(&it);
+    return serves;
+}
+
+void route_last_resort(struct api_req *r,
+                       struct slice service,
+                       const struct reg_route *route,
+                       struct last_resort *out)
+{
     last_resort_for_gateways(r->reader, service, out);
-    if (out->group > HEALTH_WARNING && route_fallback_list(r, service, any, any, api_buf(r)) > 0) {
+    if (out->group > HEALTH_WARNING &&
+        (route != NULL ? fallback_serves(r, route) : fallback_serves_all_routes(r, service))) {
         out->group = HEALTH_PASSING;
     }
 }

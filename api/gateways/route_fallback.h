@@ -12,8 +12,11 @@ unsigned route_fallback_list(struct api_req *r,
                              struct slice subset,
                              struct slice port,
                              struct buf *list);
-/* Sets @out to the last resort of the gateways of @service, or to none if the fallback precedes it.
- * It is for reports, and ignores that a single route can lack a fallback. */
-void route_last_resort(struct api_req *r, struct slice service, struct last_resort *out);
+/* Sets @out to the last resort of the gateways of @service, for a report. Sets it to none if the
+ * fallback precedes it for @route, or for all routes of the service if @route is NULL. */
+void route_last_resort(struct api_req *r,
+                       struct slice service,
+                       const struct reg_route *route,
+                       struct last_resort *out);
 
 #endif

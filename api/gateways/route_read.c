@@ -412,7 +412,7 @@ void routes_match_render(struct api_req *r, struct buf *out)
     json_emit(&j, "Instances:[");
     struct last_resort last_resort = {.group = HEALTH_PASSING};
     if (is_served && !put_instances(r, &j, t, rule->origin, false)) {
-        route_last_resort(r, rule->route->service, &last_resort);
+        route_last_resort(r, rule->route->service, rule->route, &last_resort);
     }
     const bool is_last_resort =
         last_resort.group != HEALTH_PASSING && put_instances(r, &j, t, rule->origin, true);

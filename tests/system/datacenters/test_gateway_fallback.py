@@ -91,15 +91,21 @@ def test_the_fallback_ranks_between_warnings_and_failing_instances(server):
         host = {"Node": "host-10-1-0-1", "Address": "10.1.0.1"}
         local.put("/v1/catalog/register", host | {"Check": check})
 
+    def reports_of_last_resort():
+        paths = ("/v1/routes/match?method=GET&path=/web/x", "/v1/x/explain?service=web&as=gateway")
+        return ["last resort" in str(local.get(path)) for path in paths]
+
     set_health(second, "10.2.0.1", "passing", Tags=["v2"])
     set_health(local, "10.1.0.1", "passing", route="GET /web/* subset=v2", Tags=["v2"])
     report("critical", 503)
     wait_listed(local, ["10.2.0.1"])
+    assert reports_of_last_resort() == [False, False]
     report("warning", 429)
     assert listed(local) == ["10.1.0.1"]
     report("critical", 503)
     set_health(second, "10.2.0.1", "passing", Tags=["v1"])  # the route cannot use it
     wait_listed(local, ["10.1.0.1"])
+    assert reports_of_last_resort() == [True, True]
 
 
 def test_the_agent_token_must_read_the_other_catalog(server):
