@@ -53,9 +53,11 @@ static bool assignment_read_instance(struct xds_instances *out,
     if (candidate.node == NULL || !assignment_matches(&out->target, service, &port)) {
         return true;
     }
-    struct call_policy policy;
-    (void)call_policy_read(service->meta, &policy); /* the registration has warned of faults */
-    out->policy = out->n_registered++ == 0 ? policy : call_policy_combine(out->policy, policy);
+    if (!route_split_bars(&out->split, service->tags)) {
+        struct call_policy policy;
+        (void)call_policy_read(service->meta, &policy); /* the registration has warned of faults */
+        out->policy = out->n_registered++ == 0 ? policy : call_policy_combine(out->policy, policy);
+    }
     if (!is_passing) {
         return true;
     }

@@ -88,6 +88,16 @@ def test_a_policy_reaches_open_streams_once_all_instances_have_it(node, agent, c
     stream.wait_route("rollout", lambda route: route.timeout_ms == 3000)
 
 
+def test_an_instance_without_a_share_does_not_change_the_policy(node, connect):
+    register(node, 1, "dark", Tags=["v1"], Meta={"grpc-timeout": "3s"})
+    register(node, 2, "dark", Tags=["v2"])
+    node.output("routes", "split", "-lookups", "dark", "v1=100", "v2=0")
+    stream = connect(node).stream()
+    assert stream.wait_route("dark").timeout_ms == 3000
+    node.output("routes", "split", "-lookups", "dark", "v1=95", "v2=5")
+    stream.wait_route("dark", lambda route: route.timeout_ms == 0)
+
+
 @pytest.mark.parametrize("key", ["grpc-timeout", "grpc-retries", "grpc-retry-on"])
 def test_an_invalid_value_causes_a_warning(node, key):
     body = {"Name": "advised", "Meta": {key: "often"}}
