@@ -58,7 +58,7 @@ static struct gateway_name *find_name(struct gateway_name *names, size_t n, stru
     return NULL;
 }
 
-/* Each name of @text once. NULL without memory. */
+/* Each name of @text once, up to one more than the limit. NULL without memory. */
 static struct gateway_name *collect_names(struct slice text, size_t *n)
 {
     struct buf all = BUF_INIT;
@@ -66,7 +66,7 @@ static struct gateway_name *collect_names(struct slice text, size_t *n)
     struct slice name;
     struct slice more;
     *n = 0;
-    while (next_line(&text, &line) && *n < GATEWAY_NAMES_MAX && buf_ok(&all)) {
+    while (next_line(&text, &line) && *n <= GATEWAY_NAMES_MAX && buf_ok(&all)) {
         if (split_line(line, &name, &more) && name.len < GATEWAY_NAME_SIZE &&
             find_name((struct gateway_name *)(void *)all.p, *n, name) == NULL) {
             struct gateway_name one = {.known = false};
@@ -184,11 +184,12 @@ size_t gateway_names_resolve(struct buf *text, struct slice before, gateway_look
     struct slice line;
     struct slice name;
     struct slice more;
-    size_t n;
+    size_t n_collected;
     if (rest.len == 0 || memmem(rest.p, rest.len, mark.p, mark.len) == NULL) {
         return 0;
     }
-    struct gateway_name *names = collect_names(rest, &n);
+    struct gateway_name *names = collect_names(rest, &n_collected);
+    const size_t n = n_collected < GATEWAY_NAMES_MAX ? n_collected : GATEWAY_NAMES_MAX;
     if (names == NULL) {
         text->failed = true;
         return 0;
@@ -220,7 +221,7 @@ size_t gateway_names_resolve(struct buf *text, struct slice before, gateway_look
     free(names);
     buf_fini(text);
     *text = out;
-    return n;
+    return n_collected;
 }
 
 size_t gateway_names_settle(struct buf *text, const char *file)

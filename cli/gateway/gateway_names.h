@@ -33,7 +33,8 @@ void gateway_look_up_names(struct gateway_name *names, size_t n);
  * NAME behind the "#". A name that is not found gets a line that is down. While nobody answers,
  * names keep the addresses that they have in @before, a text that was made here, too. The addresses
  * of a name divide its weight, so all weights of that upstream are multiplied by a common factor. A
- * failure fails @text. Returns the number of names that it has looked up. */
+ * failure fails @text. Returns the number of names, or GATEWAY_NAMES_MAX + 1 if there are more
+ * than it looks up. */
 size_t gateway_names_resolve(struct buf *text, struct slice before, gateway_look_up *look_up);
 /* The same, where @file has the text of last time, if there is one. NULL: there is no file. */
 size_t gateway_names_settle(struct buf *text, const char *file);

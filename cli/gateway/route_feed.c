@@ -5,6 +5,7 @@
  *     FEED_MERGE   the operator's own file */
 #include "cli/gateway/route_feed.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
@@ -119,6 +120,11 @@ bool route_feed_release_removals(struct route_feed *feed)
 
 /* ---- the report ---- */
 
+static const char excess_names[] =
+    "the instances have more than 4096 host names, so those with further names are marked as down. "
+    "Register instances with IP addresses";
+static_assert(GATEWAY_NAMES_MAX == 4096, "excess_names has this number");
+
 void route_feed_report(struct route_feed *feed)
 {
     if (!feed->options.is_once) {
@@ -193,6 +199,8 @@ static int feed_resolve_names(struct buf *text, const char *file, size_t *n_name
     const size_t n = gateway_names_settle(text, file);
     if (n_names != NULL) {
         *n_names = n;
+    } else if (n > GATEWAY_NAMES_MAX) { /* a feed reports it */
+        (void)cli_error("Warning: %s.", excess_names);
     }
     return buf_ok(text) ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
 }
@@ -389,6 +397,7 @@ int route_feed_next(struct route_feed *feed,
         gateway_report_expect_split(&feed->report);
         feed->has_new_split = false;
     }
+    feed->has_excess_names = out->n_names > GATEWAY_NAMES_MAX;
     out->step = FEED_MERGE;
     return own_config_merge(feed->options.own_file, out->text, e);
 }
@@ -417,7 +426,9 @@ void route_feed_done(struct route_feed *feed, enum apply_result result, struct s
     switch (result) {
         case APPLY_DONE:
         case APPLY_UNCHANGED:
-            feed_report_applied(feed, result == APPLY_DONE, NULL);
+            reason = slice_str(excess_names);
+            feed_report_applied(feed, result == APPLY_DONE,
+                                feed->has_excess_names ? &reason : NULL);
             feed_report_progress(feed, feed->routes.selection.withheld);
             backoff_reset(&feed->apply);
             break;

@@ -78,6 +78,7 @@ struct route_feed {
     uint64_t splits_index; /* of the configuration after which the splits were checked */
     bool has_new_split;    /* the updater has yet to get it */
     bool has_accepted;
+    bool has_excess_names;   /* the last update had more host names than are resolved */
     struct http_answer last; /* the last configuration, as the server has sent it */
     struct backoff list;     /* for a list of routes whose failure does not fail the update */
     struct buf rejection;    /* the reason of the last one */
