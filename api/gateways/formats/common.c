@@ -98,9 +98,10 @@ void format_shorten(struct buf *b, size_t max)
 void format_add_address(struct buf *b, const struct route_backend *backend)
 {
     const bool is_ipv6 = memchr(backend->address.p, ':', backend->address.len) != NULL;
-    buf_add_str(b, is_ipv6 ? "[" : "");
+    buf_add(b, "[", is_ipv6 ? 1 : 0);
     buf_add_slice(b, backend->address);
-    buf_add_str(b, is_ipv6 ? "]:" : ":");
+    buf_add(b, "]", is_ipv6 ? 1 : 0);
+    buf_add_char(b, ':');
     buf_add_u64(b, (uint64_t)backend->port);
 }
 
@@ -229,10 +230,22 @@ const struct route_backend *format_merge_backends(const struct gateway_plan *pla
     return merged;
 }
 
+/* The address of a backend is valid, so it is IPv4 if its last label is a number. That test is much
+ * faster than parsing it. */
+static bool format_is_host_name(struct slice address)
+{
+    size_t start = address.len;
+    while (start > 0 && address.p[start - 1] >= '0' && address.p[start - 1] <= '9') {
+        start--;
+    }
+    const bool is_ipv4 = start > 0 && start < address.len && address.p[start - 1] == '.';
+    return !is_ipv4 && memchr(address.p, ':', address.len) == NULL;
+}
+
 bool format_has_host_names(const struct planned_upstream *u)
 {
     for (unsigned i = 0; i < u->n_backends + u->n_backups; i++) {
-        if (ip_version(u->backends[i].address) == 0) {
+        if (format_is_host_name(u->backends[i].address)) {
             return true;
         }
     }

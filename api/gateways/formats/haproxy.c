@@ -216,14 +216,15 @@ static void haproxy_add_servers(struct gateway_plan *plan,
     const unsigned heaviest = haproxy_heaviest_weight(u);
     for (unsigned i = 0; i < u->n_backends + u->n_backups; i++) {
         const struct route_backend *backend = &u->backends[i];
-        buf_add_str(out, "    server ");
+        buf_add_slice(out, SLICE_LIT("    server "));
         route_name(out, backend->id);
         buf_add_char(out, ':');
         route_name(out, backend->node);
         buf_add_char(out, ' ');
         format_add_address(out, backend);
         haproxy_add_weight(plan, route_backend_weight(backend), heaviest, out);
-        buf_add_str(out, " init-addr last,libc,none"); /* an unknown name is not an error */
+        /* An unknown name is not an error. */
+        buf_add_slice(out, SLICE_LIT(" init-addr last,libc,none"));
         haproxy_add_zone_role(u, i, out);
         haproxy_add_protocol(u, route_tls_name(u, backend), out);
     }

@@ -137,14 +137,19 @@ static void nginx_add_servers(struct gateway_plan *plan,
                               const struct planned_upstream *u,
                               struct buf *out)
 {
+    const bool has_names = format_has_host_names(u);
     for (unsigned i = 0; i < u->n_backends + u->n_backups; i++) {
         const struct route_backend *backend = &u->backends[i];
         buf_add_slice(out, SLICE_LIT("    server "));
         format_add_address(out, backend);
         buf_add_slice(out, SLICE_LIT(" weight="));
         buf_add_u64(out, route_backend_weight(backend));
-        buf_add_str(out, i < u->n_backends ? " max_fails=0;" : " max_fails=0 backup;");
-        buf_add_str(out, ip_version(backend->address) != 0 ? "\n" : " # name\n");
+        buf_add_slice(out, SLICE_LIT(" max_fails=0"));
+        buf_add_slice(out, i < u->n_backends ? SLICE_LIT(";") : SLICE_LIT(" backup;"));
+        if (has_names && ip_version(backend->address) == 0) {
+            buf_add_slice(out, SLICE_LIT(" # name"));
+        }
+        buf_add_char(out, '\n');
     }
     if (u->n_backends == 0 && gateway_plan_lists(plan, u)) {
         buf_add_slice(out, SLICE_LIT("    server 127.0.0.1:1 down; # no instance passes\n"));
