@@ -10,12 +10,19 @@
  *     web@rollcall/all             all instances, with their weights
  *     web@rollcall/ADDRESS:PORT    one standby cluster for each instance, which never changes
  *
- * Each standby cluster claims to be 1% healthy, so Envoy divides the requests among them. */
+ * Each standby cluster claims to be 1% healthy, so Envoy divides the requests among them.
+ *
+ * A cluster that becomes an aggregate returns 503 until its members have resolved their names. The
+ * previous release sends no aggregates, and each poll can reach another server, so they are used
+ * only after the finalization. */
 #include "api/gateways/formats/envoy.h"
 
 #include "base/net/ip.h"
+#include "registry/core/store.h"
 
 enum { STANDBY_CLUSTERS_MAX = 100 }; /* further ones would get no requests */
+
+enum { FEATURE_ENVOY_AGGREGATES = 16 }; /* a feature version (registry/feature.h) */
 
 enum cluster_role { CLUSTER_PLAIN, CLUSTER_STANDBY, CLUSTER_AGGREGATE };
 
@@ -211,7 +218,8 @@ void envoy_put_cluster_resources(struct gateway_plan *plan,
                                  const struct planned_upstream *u)
 {
     /* An aggregate would keep the last retry from reaching another zone. */
-    if (u->zoned || !envoy_lists(plan, u) || !format_has_host_names(u)) {
+    if (u->zoned || !envoy_lists(plan, u) || !format_has_host_names(u) ||
+        reg_feature_version(plan->request->server->store) < FEATURE_ENVOY_AGGREGATES) {
         envoy_begin_resource(plan, j, u, CLUSTER_PLAIN);
         json_obj_end(j);
         return;

@@ -316,14 +316,27 @@ ENVOY_ROUTE["oneOf"] = [{"required": [k]} for k in ("route", "direct_response")]
 ENVOY = {
     "clusters": typed(
         "config.cluster.v3.Cluster",
-        "name type",
-        name={"type": "string", "pattern": r"@rollcall(\.[0-9a-f]{16})?$"},
+        "name",
+        name={"type": "string", "pattern": r"@rollcall(\.[0-9a-f]{16})?(/all|/.+:\d+)?$"},
+        lb_policy={"const": "CLUSTER_PROVIDED"},
+        cluster_type=obj(
+            "name typed_config",
+            name={"const": "envoy.clusters.aggregate"},
+            typed_config=typed(
+                "extensions.clusters.aggregate.v3.ClusterConfig", "clusters", clusters=arr(TEXT, 2)
+            ),
+        ),
         alt_stat_name=TEXT,
         type={"enum": ["EDS", "STATIC", "STRICT_DNS"]},
         dns_lookup_family=TEXT,
         connect_timeout=DURATION,
         eds_cluster_config=obj("eds_config", eds_config=SOURCE),
-        load_assignment=obj("cluster_name endpoints", cluster_name=TEXT, endpoints=ENVOY_ENDPOINTS),
+        load_assignment=obj(
+            "cluster_name endpoints",
+            cluster_name=TEXT,
+            endpoints=ENVOY_ENDPOINTS,
+            policy=obj("overprovisioning_factor", overprovisioning_factor={"const": 1}),
+        ),
         circuit_breakers={"type": "object"},
         outlier_detection={"type": "object"},
         common_lb_config=obj("update_merge_window", update_merge_window=DURATION),
@@ -410,6 +423,7 @@ ENVOY = {
         ),
     ),
 }
+ENVOY["clusters"]["oneOf"] = [{"required": ["type"]}, {"required": ["cluster_type", "lb_policy"]}]
 
 
 def discovery(kind):

@@ -160,6 +160,18 @@ def test_documented_request_adds_apisix_plugins_to_a_route(node):
     assert plugins == [json.loads(body)["Plugins"]["apisix"]]
 
 
+def test_envoy_aggregates_match_their_schema(server):
+    node = server()
+    addresses = ["a.example", "b1.example.", "10.0.0.1", "::1"]
+    for n, address in enumerate(addresses):
+        body = {"Name": f"s{n}", "Address": address, "Port": 1, "Meta": {"route-x": f"/s{n}"}}
+        node.put("/v1/agent/service/register", body)
+    document = node.call("POST", "/v3/discovery:clusters", {"node": {"id": "x"}})
+    assert_valid(document, schemas.discovery("clusters"))
+    aggregates = [each["name"] for each in document["resources"] if "cluster_type" in each]
+    assert sorted(aggregates) == ["s0@rollcall", "s1@rollcall"]
+
+
 @pytest.mark.parametrize("kind", schemas.ENVOY)
 def test_envoy_resources_match_their_schema(node, kind):
     path = f"/v3/discovery:{kind}"
