@@ -13,6 +13,11 @@
 #include "base/vector.h"
 #include "registry/catalog/service_names.h"
 #include "registry/core/history_read.h"
+#include "registry/core/store.h"
+
+/* A service gets no further list above this size for each instance. The routes without a list read
+ * their backends from the store. */
+enum { LISTS_SIZE_PER_INSTANCE = 2048 };
 
 /* The backends of the routes that select the same instances. */
 struct cached_list {
@@ -27,7 +32,7 @@ struct cached_service {
     uint64_t index, routes_hash;
     bool has_restrictions;
     uint64_t hash, names_hash;
-    size_t n_instances;
+    size_t n_instances, lists_size;
     VECTOR(struct cached_list) lists;
     size_t name_len;
     char name[];
@@ -95,17 +100,6 @@ static void list_use_copy(struct slice *text, void *copies)
     *text = rd_bytes(copies);
 }
 
-/* The other members of a backend come from its registration, which the service's hash covers. */
-static uint64_t list_hash(const struct cached_list *c)
-{
-    uint64_t hash = hash64(HASH64_INIT, buf_slice(&c->texts));
-    for (unsigned i = 0; i < c->list.n; i++) {
-        const struct route_backend *b = &c->list.backends[i];
-        hash = hash64_mix(hash + ((uint64_t)b->warm_step << 32) + (uint32_t)b->weight);
-    }
-    return hash64_step(hash64_step(hash, c->list.has_unreachable), c->list.has_withheld);
-}
-
 /* ---- services ---- */
 
 static bool service_is(const struct cached_service *service, struct slice name)
@@ -155,7 +149,7 @@ static bool service_add_list(struct cached_service *service,
     list_each_text(c, list_copy_text, &c->texts);
     struct rd copies = rd_of(buf_slice(&c->texts));
     list_each_text(c, list_use_copy, &copies);
-    service->hash += list_hash(c);
+    service->lists_size += sizeof *c + c->backends.len + c->texts.len;
     return buf_ok(&c->backends) && buf_ok(&c->texts);
 }
 
@@ -177,6 +171,7 @@ static struct cached_service *service_read(struct reg_reader *reader, struct sli
     atomic_init(&service->refs, 1);
     service->index = reg_index(reader, REG_W_SERVICE, name);
     service->routes_hash = service_routes_hash(reader, name);
+    service->hash = service->routes_hash;
     service->has_restrictions = route_admission_read(reader, name).has_restrictions;
     service->name_len = name.len;
     memcpy(service->name, name.p, name.len);
@@ -185,13 +180,15 @@ static struct cached_service *service_read(struct reg_reader *reader, struct sli
     struct candidate_reader candidates = {.rd = reader};
     reg_instances(reader, &it, name);
     while (reg_instances_next(&it, &instance)) {
-        /* The policy and the zone rule read the metadata, and the last resort reads the group. */
+        /* The hash covers the inputs of any list, and the last resort reads the group. */
         struct candidate candidate;
         (void)candidate_read(&candidates, &instance, true, &candidate); /* any health is hashed */
         service->hash = hash64_mix(service->hash + instance.modify_index);
         if (candidate.node != NULL) {
-            service->hash =
-                hash64_step(service->hash + candidate.node->modify_index, (uint8_t)candidate.group);
+            const uint64_t health = (uint64_t)candidate.member.warmup_step << 16 |
+                                    (uint64_t)candidate.status << 8 | candidate.group;
+            service->hash = hash64_mix(service->hash + candidate.node->modify_index) + health;
+            service->hash = hash64_mix(service->hash);
         }
         service->names_hash += hash64_mix(hash64(HASH64_INIT, instance.node));
         service->n_instances++;
@@ -200,7 +197,8 @@ static struct cached_service *service_read(struct reg_reader *reader, struct sli
     struct reg_route route;
     bool ok = true;
     reg_routes(reader, &it, name);
-    while (ok && reg_routes_next(&it, &route)) {
+    while (ok && service->lists_size <= service->n_instances * LISTS_SIZE_PER_INSTANCE &&
+           reg_routes_next(&it, &route)) {
         ok =
             service_find_list(service, &route) != NULL || service_add_list(service, reader, &route);
     }
@@ -305,6 +303,7 @@ static struct backend_cache *cache_read(struct api_req *r,
     cache->restored_index = reg_restored_index(reader);
     cache->summary.hash = hash64_mix(hash64_mix(cache->routes_index) + cache->restored_index);
     cache->summary.names_hash = cache->summary.hash;
+    cache->summary.hash = hash64_step(cache->summary.hash, reg_feature_version(cache->store));
     cache->summary.origin_ns = old != NULL ? old->summary.origin_ns : clock_wall_ns();
     const struct acl *caller = reg_read_as(reader, NULL);
     const bool ok = cache_fill(cache, reader, table, old);

@@ -13,6 +13,7 @@
 #include "api/gateways/route_zone.h"
 #include "api/gateways/split_state.h"
 #include "base/hash.h"
+#include "registry/dns_settings.h"
 #include "registry/query/visibility.h"
 #include "registry/routes/route_admission.h"
 
@@ -201,6 +202,11 @@ static struct slice format_input_hash(struct api_req *r)
     const uint64_t rights = r->acl != NULL ? acl_hash(r->acl) : 0;
     /* Another server, or a restarted one, can have other settings. */
     uint64_t hash = hash64(cached.hash + rights + (uint64_t)cached.origin_ns, r->tail);
+    const struct dns_settings *dns = r->server->dns_settings;
+    if (dns != NULL) { /* X-Route-Lossy depends on these, and a reload can change them */
+        hash = hash64_mix(hash64_step(hash, (uint8_t)dns->enable_truncate) +
+                          (uint64_t)dns->udp_answer_limit);
+    }
     hash = route_zone_is_possible(r) ? hash64(hash, api_caller_zone(r)) : hash;
     return slice_str(handler_printf(r, "%" PRIx64 "-%" PRIx32, hash >> 8, /* HTTP_HASH_SIZE */
                                     (uint32_t)(cached.names_hash + rights)));

@@ -65,7 +65,7 @@ struct answer *response_failure(const struct request *r, int status, const char 
 void response_add_json(const struct request *r, struct answer *a, struct slice json)
 {
     const bool is_requested = api_flag(&r->pub, "pretty");
-    if (!is_requested && !r->pub.server->pretty_always) {
+    if (json.len == 0 || (!is_requested && !r->pub.server->pretty_always)) {
         buf_add_slice(&a->body, json);
         return;
     }

@@ -6,9 +6,10 @@ import pytest
 
 from tests.bench.cases_routes import fill_routed, routed_instance
 from tests.support.harness import until
+from tests.support.releases import finalize, switch
 from tests.system.routes.envoy_model import Envoy
 from tests.system.routes.sample_services import register
-from tests.system.routes.watcher import watcher_factory
+from tests.system.routes.watcher import wait_state, watcher_factory
 
 ROUTES = ("/{0}/*", "/{0}/*; /{0}/admin/* auth=required", "/{0}/*; /{0}/new/* subset=v2")
 # The server does not use its cache for a token that may not see all nodes.
@@ -73,6 +74,74 @@ def node(server):
 @pytest.fixture
 def watch(node, tmp_path):
     yield from watcher_factory(node, tmp_path)
+
+
+def render_unless_known(node, query, known="none"):
+    response = node.request("GET", f"/v1/routes/render/{query}&known_hash={known}")
+    return response.headers["X-Consul-ContentHash"], response.text
+
+
+def test_omitted_configuration_is_empty_with_pretty(node):
+    start(node, "a", 9000)
+    known, _ = render_unless_known(node, "caddy?pretty")
+    assert render_unless_known(node, "caddy?pretty", known) == (known, "")
+
+
+def test_hash_follows_the_dns_settings(node):
+    start(node, "a", 9000)
+    known, _ = render_unless_known(node, "nginx?")
+    node.config["dns_config"] = {"udp_answer_limit": 1}
+    node.reload()
+    assert render_unless_known(node, "nginx?", known)[0] != known
+
+
+def test_hash_covers_the_lists_that_exceed_the_limit_of_the_cache(node):
+    meta = {"route-a": "/a subset=a", "route-z": "/z subset=z", "warmup": "2s"}
+    padding = [f"{n}{'x' * 200}" for n in range(50)]
+    register(node, "web", 9000, meta, ID="9000", Tags=["a", "z", *padding])
+    register(node, "web", 9001, meta, ID="9001", Tags=["z"], Check={"CheckID": "9001", "TTL": "1h"})
+    known, text = render_unless_known(node, "nginx?")
+    assert ":9001" not in text
+    update_check(node, 9001, "passing")
+
+    def has_equal_weights():
+        nonlocal known, text
+        known, changed = render_unless_known(node, "nginx?", known)
+        text = changed or text
+        return ":9001 weight=1 " in text and text.count(":9000 weight=1 ") == 2
+
+    until("the end of the warm-up", has_equal_weights)
+
+
+@pytest.mark.ci
+def test_updater_reports_too_many_host_names(node, watch):
+    def operations(numbers):
+        for n in numbers:
+            # The C library rejects a name with a leading hyphen without a DNS query.
+            service = {"Service": f"s{n % 50}", "ID": str(n), "Address": f"-{n}.invalid"}
+            service |= {"Port": 1, "Meta": {"route-x": f"/s{n % 50}"}}
+            yield {"Service": {"Verb": "set", "Node": "host", "Service": service}}
+
+    node.put("/v1/catalog/register", {"Node": "host", "Address": "10.0.0.1"})
+    for first in range(0, 4097, 64):
+        node.put("/v1/txn", list(operations(range(first, min(first + 64, 4097)))))
+    assert b"more than 4096 host names" in node.cli("routes", "render", "nginx").stderr
+    watch("edge", "-check=true", target="nginx", service=None)
+    assert "more than 4096 host names" in str(wait_state(node, "edge", "refused"))
+    node.put("/v1/catalog/deregister", {"Node": "host", "ServiceID": "0"})
+    wait_state(node, "edge", "current")
+
+
+@pytest.mark.ci
+def test_envoy_gets_aggregates_only_after_the_finalization(server, binary, previous_binary):
+    node = server(binary=previous_binary)
+    start(node, "a", 9000, Address="a.example")
+    switch(node, binary)
+    before = node.call("POST", "/v3/discovery:clusters", {})
+    assert [each["type"] for each in before["resources"]] == ["STRICT_DNS"]
+    finalize(node)
+    after = node.call("POST", "/v3/discovery:clusters", {"version_info": before["version_info"]})
+    assert "envoy.clusters.aggregate" in str(after)
 
 
 def test_updater_keeps_its_file_and_reports_the_index_of_a_change_without_effect(node, watch):
