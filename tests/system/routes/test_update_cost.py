@@ -148,6 +148,7 @@ def test_updater_keeps_its_file_and_reports_the_index_of_a_change_without_effect
     start(node, "a", 9000)
     watcher = watch("edge", "-check=true", target="nginx", service=None)
     watcher.wait_text(":9000")
+    wait_state(node, "edge", "current")
     before = watcher.text()
     update_check(node, 9000, "passing", "other")
     index = int(node.request("GET", "/v1/routes/render/nginx").headers["X-Consul-Index"])
