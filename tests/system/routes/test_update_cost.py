@@ -113,7 +113,7 @@ def test_hash_covers_the_lists_that_exceed_the_limit_of_the_cache(node):
     until("the end of the warm-up", has_equal_weights)
 
 
-@pytest.mark.ci
+@pytest.mark.long
 def test_updater_reports_too_many_host_names(node, watch):
     def operations(numbers):
         for n in numbers:
