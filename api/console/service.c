@@ -6,6 +6,8 @@
 #include "api/console/health/departures.h"
 #include "api/console/health/health_request.h"
 #include "api/console/listing.h"
+#include "api/console/location.h"
+#include "api/console/search_terms.h"
 #include "api/console/service_row.h"
 #include "api/endpoints/common.h"
 #include "api/json/render.h"
@@ -98,8 +100,31 @@ static void services_find(struct api_req *r, struct api_resource *res)
     res->keep_ms = LOOKUPS_KEEP_MS;
 }
 
+/* Appends the addresses of the instances of @name, if the filter can contain an address. */
+static void add_filtered_addresses(struct api_req *r, struct slice name, struct buf *out)
+{
+    const struct slice filter = api_value(r, "q");
+    struct reg_iter it;
+    struct reg_service instance;
+    struct reg_node node;
+    if (search_term_find(filter, SLICE_LIT(".")) == NULL &&
+        search_term_find(filter, SLICE_LIT(":")) == NULL) {
+        return;
+    }
+    reg_instances(r->reader, &it, name);
+    while (reg_instances_next(&it, &instance)) {
+        if (reg_node_find(r->reader, instance.node, &node)) {
+            location_address(out, &instance, &node);
+            buf_add_char(out, ' ');
+        }
+    }
+    reg_iter_end(&it);
+}
+
 static void add_service_row(struct api_req *r, struct listing *l, const struct view *v)
 {
+    struct buf addresses = BUF_INIT;
+    add_filtered_addresses(r, v->service->name, &addresses);
     const struct service_row row = {*v, service_matching_tags(r, v->service->name)};
     struct service_consumers consumers = {0};
     if (listing_is_by(r, "Readers") || listing_is_by(r, "LastRead")) {
@@ -118,8 +143,13 @@ static void add_service_row(struct api_req *r, struct listing *l, const struct v
         {.number = consumers.last_ms},
         {.number = listing_is_by(r, "Routes") ? service_routes(r, v->service->name) : 0},
         {.text = slice_str(v->unchecked > 0 ? SEARCH_TERM_UNCHECKED : NULL)},
-        {.text = row.matching_tags.raw}};
+        {.text = row.matching_tags.raw},
+        {.text = buf_slice(&addresses)}};
     listing_add(l, cells, &row);
+    if (!buf_ok(&addresses)) {
+        listing_fail(l);
+    }
+    buf_fini(&addresses);
 }
 
 static void services_each(struct api_req *r, struct listing *l)
@@ -160,6 +190,7 @@ const struct listing_kind listing_services = {
                 {"Readers", true},
                 {"LastRead", true},
                 {"Routes", true},
+                {"", false},
                 {"", false},
                 {"", false}},
     .resources = LISTING_INSTANCE_RESOURCES,
