@@ -9,6 +9,7 @@
 #include "api/console/failure_groups.h"
 #include "api/console/handlers.h"
 #include "api/console/health/health_request.h"
+#include "api/console/last_recovery.h"
 #include "api/console/listing.h"
 #include "api/console/service_cause.h"
 #include "api/console/service_outage.h"
@@ -147,20 +148,13 @@ static void put_last_recovery(struct api_req *r,
                               const struct view *views,
                               uint32_t n)
 {
-    const struct view *last = NULL;
-    for (uint32_t i = 0; !reg_read_is_historical(r->reader) && i < n; i++) {
-        const struct view *v = &views[i];
-        if (v->recovered != NULL &&
-            (last == NULL || v->recovered->index > last->recovered->index)) {
-            last = v;
-        }
-    }
+    const struct recovery last = last_recovery(r, views, reg_read_is_historical(r->reader) ? 0 : n);
     json_key(j, "Last");
-    if (last == NULL) {
+    if (last.service == NULL) {
         json_nil(j);
     } else {
-        json_emit(j, "{Service:?,Ended:?}", J(last->service->name),
-                  J_TIME_MS(last->recovered->since_ms));
+        json_emit(j, "{Service:?,Ended:?}", J(last.service->name),
+                  J_TIME_MS(last.instance->since_ms));
     }
 }
 
