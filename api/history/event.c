@@ -247,6 +247,12 @@ void event_write(struct json *j, const struct event *e)
     json_put_optional_str(j, "PreviousNode", e->previous_node);
     put_state(j, "From", e->from);
     put_state(j, "To", e->to);
+    if (e->until_ms != 0) {
+        json_put_ms(j, "Until", e->until_ms);
+    }
+    if (e->count > 1 && e->type != EVENT_FLAPPING) {
+        json_put_optional_str(j, "Members", e->members);
+    }
     put_texts(j, e);
     if (!slice_eq(e->short_reason, e->reason)) {
         json_put_optional_str(j, "ShortWhy", e->short_reason);

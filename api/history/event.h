@@ -37,6 +37,7 @@ struct event {
     bool shows_node;            /* the node is the cause, or the ID alone is ambiguous */
     enum reg_state from;        /* REG_STATES if there is none, or before a check's first result */
     enum reg_state to;
+    int64_t until_ms; /* the end of the maintenance that starts; 0 if unknown or unlimited */
     unsigned moved;   /* instances that left a failed server */
     struct slice key; /* a key, or the common prefix if @keys is above 1 */
     unsigned keys;    /* distinct keys */

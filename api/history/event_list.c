@@ -178,6 +178,7 @@ static void event_list_add_changes(struct event *newer, const struct event *olde
 {
     newer->count += older->count;
     newer->first_ms = older->first_ms;
+    newer->until_ms = newer->until_ms == older->until_ms ? newer->until_ms : 0;
 }
 
 static bool has_same_author(const struct event *a, const struct event *b)

@@ -9,6 +9,7 @@
 #include "base/hash.h"
 #include "base/net/host.h"
 #include "registry/acl/acl_builtin.h"
+#include "registry/catalog/maintenance.h"
 #include "registry/kv/reserved_keys.h"
 #include "registry/query/members.h"
 
@@ -60,6 +61,7 @@ static bool set_transition(const struct event_source *source,
     e->from = state_of(source, s);
     e->to = after.state;
     e->reason = after.why;
+    e->until_ms = e->to == REG_IS_MAINTAINED ? reg_maintenance_until(&after.by) / 1000000 : 0;
     if (after.why.len > 0) {
         buf_reset(source->text);
         e->short_reason = summary_of_check(&after.by, source->text);
@@ -86,6 +88,8 @@ static bool event_of_node_check(const struct event_source *source,
     e->to = c->exists ? reg_state_of_check(&c->after.check) : REG_IS_PASSING;
     if (c->exists) {
         e->reason = reg_check_line(&c->after.check);
+        e->until_ms =
+            e->to == REG_IS_MAINTAINED ? reg_maintenance_until(&c->after.check) / 1000000 : 0;
         return e->from != e->to;
     }
     /* A failed node that is deregistered has not recovered. */

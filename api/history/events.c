@@ -25,6 +25,7 @@ enum {
 struct event_query {
     uint64_t limit;
     struct slice service;
+    struct slice instance;
     struct slice node;
     struct slice key;
     struct slice by;
@@ -55,6 +56,7 @@ static const char *events_parse_query(struct api_req *r, struct event_query *que
 {
     struct slice value;
     *query = (struct event_query){.service = api_value(r, "service"),
+                                  .instance = api_value(r, "instance"),
                                   .node = api_value(r, "node"),
                                   .key = api_value(r, "key"),
                                   .by = api_value(r, "by")};
@@ -118,6 +120,7 @@ static void add_event(struct event_scan *scan, struct event *e, const struct reg
     }
     /* The ID of an instance can pass from one service to another. */
     if ((query->service.len == 0 || slice_ieq(query->service, e->service)) &&
+        (query->instance.len == 0 || slice_eq(query->instance, e->instance)) &&
         (query->types & 1U << e->type) != 0 && e->ms >= query->from_ms &&
         (query->to_ms == 0 || e->ms <= query->to_ms) &&
         (author_matches(e->author, query->by) || author_matches(by->accessor, query->by))) {
@@ -251,8 +254,8 @@ static void scan_events(struct event_scan *scan)
 {
     struct api_req *r = scan->r;
     const struct event_query *query = &scan->query;
-    const bool wants_keys =
-        query->service.len + query->node.len == 0 && (query->types & 1U << EVENT_KEY) != 0;
+    const bool wants_keys = query->service.len + query->instance.len + query->node.len == 0 &&
+                            (query->types & 1U << EVENT_KEY) != 0;
     const unsigned kinds = (query->key.len == 0 ? CATALOG_KINDS : 0) | (wants_keys ? KEY_KINDS : 0);
     const uint64_t start = query->to_ms != 0 ? reg_index_at(r->reader, query->to_ms) : UINT64_MAX;
     if (kinds != 0 && scan_changes(scan, start, kinds)) {

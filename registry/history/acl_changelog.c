@@ -24,34 +24,6 @@ static void keep_newest(struct reg_acl_changelog *log)
     log->count = MIN(log->count, REG_ACL_CHANGELOG_MAX);
 }
 
-void reg_acl_changelog(struct reg_reader *rd, struct reg_acl_changelog *log)
-{
-    const uint64_t floor = history_floor(rd->tx).from_index;
-    const void *mark = tx_mvcc_mark(rd->tx);
-    log->rd = rd;
-    log->count = log->next = 0;
-    for (int kind = REG_ACL_BINDING; floor != 0 && kind >= REG_ACL_TOKEN; kind--) {
-        struct key prefix;
-        struct reg_acl token;
-        struct mvcc_entry v = {.number = 0};
-        acl_kind_key(&prefix, (enum reg_acl_kind)kind);
-        const struct mvcc_row rows = {T_ACL, key_slice(&prefix)};
-        for (unsigned n = 0; n < SCANNED_MAX && mvcc_next_version(rd->tx, rows, floor, &v); n++) {
-            const bool wanted =
-                kind != REG_ACL_TOKEN ||
-                (v.value.len > 0 && reg_acl_decode(v.value, &token) == 0 && token.method.len == 0);
-            if (wanted && v.number <= rd->state.index) {
-                log->versions[log->count++] = (struct acl_version){v.number, v.row.key};
-            }
-            if (log->count == 2 * REG_ACL_CHANGELOG_MAX) {
-                keep_newest(log);
-            }
-            tx_mvcc_release(rd->tx, mark);
-        }
-    }
-    keep_newest(log);
-}
-
 static bool read_object(struct tx *tx, struct slice key, uint64_t number, struct reg_acl *out)
 {
     struct slice value;
@@ -61,6 +33,40 @@ static bool read_object(struct tx *tx, struct slice key, uint64_t number, struct
     tx_read_at(tx, position);
     stored_must(exists ? reg_acl_decode(value, out) : 0, "ACL object");
     return exists;
+}
+
+/* Returns true unless the change @v concerns a login token. @v has the value before the change. */
+static bool is_listed_token(struct tx *tx, const struct mvcc_entry *v)
+{
+    struct reg_acl token;
+    const bool found = v->value.len > 0 ? reg_acl_decode(v->value, &token) == 0
+                                        : read_object(tx, v->row.key, v->number, &token);
+    return found && token.method.len == 0;
+}
+
+void reg_acl_changelog(struct reg_reader *rd, struct reg_acl_changelog *log)
+{
+    const uint64_t floor = history_floor(rd->tx).from_index;
+    const void *mark = tx_mvcc_mark(rd->tx);
+    log->rd = rd;
+    log->count = log->next = 0;
+    for (int kind = REG_ACL_BINDING; floor != 0 && kind >= REG_ACL_TOKEN; kind--) {
+        struct key prefix;
+        struct mvcc_entry v = {.number = 0};
+        acl_kind_key(&prefix, (enum reg_acl_kind)kind);
+        const struct mvcc_row rows = {T_ACL, key_slice(&prefix)};
+        for (unsigned n = 0; n < SCANNED_MAX && mvcc_next_version(rd->tx, rows, floor, &v); n++) {
+            if (v.number <= rd->state.index &&
+                (kind != REG_ACL_TOKEN || is_listed_token(rd->tx, &v))) {
+                log->versions[log->count++] = (struct acl_version){v.number, v.row.key};
+            }
+            if (log->count == 2 * REG_ACL_CHANGELOG_MAX) {
+                keep_newest(log);
+            }
+            tx_mvcc_release(rd->tx, mark);
+        }
+    }
+    keep_newest(log);
 }
 
 /* Returns true if the deletion @change is the expiry of a token. */

@@ -1,7 +1,7 @@
 /* The change log of policies, roles, tokens, auth methods and binding rules.
  *
- * It omits login tokens, which would be most of it, and the creation of tokens, because nothing
- * depends on a new token. It checks no permission, so the caller must require acl:read. */
+ * It omits login tokens, which would be most of it. It checks no permission, so the caller must
+ * require acl:read. */
 #ifndef REGISTRY_HISTORY_ACL_CHANGELOG_H_
 #define REGISTRY_HISTORY_ACL_CHANGELOG_H_
 
