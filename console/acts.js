@@ -1,9 +1,10 @@
 /** Acting on instances: the server says beforehand what would happen, and afterwards there is a way back. */
 
-import { go } from './place.js';
-import { request, stir, writeBlocked } from './server.js';
-import { ask, button, cancel, closeDialog, datacenterLine, dialog, firstItems, lookupScope, submit, told, typed } from './talk.js';
-import { count, minute, MINUTE, names } from './time.js';
+import { instanceKey } from './instance_key.js';
+import { go, to } from './place.js';
+import { read, request, stir, writeBlocked } from './server.js';
+import { ask, button, cancel, closeDialog, confirms, datacenterLine, dialog, firstItems, lookupScope, say, submit, told, typed } from './talk.js';
+import { count, names, parseDuration, SECOND, untilText } from './time.js';
 import { draw, html, own } from './view.js';
 
 /** @typedef {{ service: string, ids?: string[], node?: string, held?: boolean }} Aim without ids: the whole service */
@@ -12,7 +13,7 @@ import { draw, html, own } from './view.js';
  * What the server says would happen.
  * @param {string} act @param {any} body @param {number} [round] a new value repeats the request
  */
-function rehearse(act, body, round = 0) {
+export function rehearse(act, body, round = 0) {
   const me = own(`rehearse ${act} ${round} ${JSON.stringify(body)}`, () => {
     const it = { dry: /** @type {any} */ (null), error: '' };
     void request('PUT', `x/${act}?dry-run`, body).then((a) => {
@@ -25,14 +26,14 @@ function rehearse(act, body, round = 0) {
   return me;
 }
 /** Returns the parts of a preview that the user has confirmed. Health changes too often to be one of them. @param {any} dry */
-const confirmedParts = ({ Changes, Warning, Periods = [] }) =>
-  JSON.stringify([Changes, Warning, Periods.map((/** @type {any} */ p) => [p.Period, p.Reason, p.Until, p.Instances, p.Ends])]);
+const confirmedParts = ({ Changes, Warning, Periods = [], Services = [] }) =>
+  JSON.stringify([Changes, Warning, Periods, Services.map((/** @type {any} */ service) => service.Warning).filter(Boolean)]);
 /**
  * Repeats the preview just before an action. Returns true and closes the dialog if the action can proceed. If another
  * client has changed its effect, the dialog stays open with its inputs, and shows the new preview.
  * @param {Element} form @param {string} act @param {any} body @param {any} dry the preview on the screen @param {{ round: number }} me
  */
-async function stillApplies(form, act, body, dry, me) {
+export async function stillApplies(form, act, body, dry, me) {
   const again = await request('PUT', `x/${act}?dry-run`, body);
   if (!form.isConnected) return false; // The user has canceled.
   // A period that has ended in the meantime is refused with one of these statuses.
@@ -45,11 +46,11 @@ async function stillApplies(form, act, body, dry, me) {
   return again.status === 200 || told(again, '');
 }
 /** @param {{ round: number }} me */
-const changedNotice = ({ round }) =>
+export const changedNotice = ({ round }) =>
   round > 0 && html`<p class="banner warns conflict" role="alert">Nothing was changed, because the service changed while this dialog was open. Review the new preview.</p>`;
 /** @param {any} period */
 const describe = (period) =>
-  `${period.Reason} (${count(period.Instances, 'instance')}, until ${period.Until ? minute(+new Date(period.Until)) : 'disabled'})`;
+  `${period.Reason} (${count(period.Instances, 'instance')}, ${untilText(period.Until)})`;
 /** Lists the current maintenance periods. @param {any} dry @param {string} continues */
 const periods = (dry, continues) =>
   html`${(dry.Periods ?? []).map((/** @type {any} */ p) => html`<p><b>${p.Ends ? 'Ends' : continues}:</b> ${describe(p)}</p>`)}${
@@ -83,20 +84,46 @@ function preview(dry, error, back) {
   </div>`;
 }
 /** @param {string} why @param {string} service @param {{ sure: string }} me */
-const sureField = (why, service, me) => html`<label class="field">
+export const sureField = (why, service, me) => html`<label class="field">
   <span>${why} Type <b>${service}</b> to confirm</span>
   <input spellcheck="false" autocomplete="off" value=${me.sure} @input=${typed((v) => (me.sure = v))}>
 </label>`;
 
-const ENDS = [
-  ['15', '15 min'],
-  ['60', '1 h'],
-  ['240', '4 h'],
-  ['', 'until disabled'],
-];
+/** Names the node and the address of a single instance, because its ID is unique only on its node. @param {Aim} aim */
+function instanceLine({ service, ids, node }) {
+  if (!ids || !node) return null;
+  const rows = read(`x/list/instances?${new URLSearchParams({ service, node, id: ids[0] })}`).data?.Rows;
+  const address = rows?.find((/** @type {any} */ row) => row.ID === ids[0])?.Address;
+  return html`<p class="target">Node: <b>${node}</b>${address && html`, address: <b>${address}</b>`}</p>`;
+}
+
+/** @typedef {{ reason: string, duration: string }} PeriodForm */
+/** Returns the members of the request that starts a period, or null if the duration is invalid. @param {PeriodForm} form */
+export function periodRequest({ reason, duration }) {
+  if (!duration.trim()) return { Reason: reason.trim() };
+  return parseDuration(duration) ? { Reason: reason.trim(), Duration: `${parseDuration(duration) / SECOND}s` } : null;
+}
+/** @param {PeriodForm} form */
+const periodEnd = ({ duration }) => untilText(parseDuration(duration) && Date.now() + parseDuration(duration));
+/** @param {PeriodForm} form */
+export const periodFields = (form) => html`<label class="field"><span>Reason</span>
+    <input name="reason" required pattern=".*\\S.*" title="The reason must not be blank." autofocus value=${form.reason}
+      @input=${typed((v) => (form.reason = v))} placeholder="Shown to other operators"></label>
+  <label class="field"><span>Duration, such as 30m, 4h or 2d</span>
+    <input name="duration" autocomplete="off" autocapitalize="off" value=${form.duration} @input=${typed((v) => (form.duration = v))} placeholder="No end time"></label>
+  <p class="period-end ${periodRequest(form) ? 'dim' : 'bad'}" role="status">${
+    periodRequest(form) ? `The maintenance lasts ${periodEnd(form)}.` : 'Enter a number with the unit s, m, h or d.'
+  }</p>`;
+
+/** Explains why no period can be ended. @param {any} dry @param {string} [node] */
+function nothingToEnd(dry, node) {
+  if (!dry.Periods.length) return html`<p class="bad">There is nothing to end: the maintenance is already over.</p>`;
+  const page = node ? html`<a href=${to(['node', node])} @click=${closeDialog}>the page of ${node}</a>` : 'the page of the node';
+  return html`<p class="bad">This maintenance belongs to the node. End it on ${page}.</p>`;
+}
 /** @param {Aim} aim */
 function maintenance({ service, ids, node, held = false }) {
-  const me = own('maintenance', () => ({ reason: '', minutes: '60', sure: '', period: '', round: 0 }));
+  const me = own('maintenance', () => ({ reason: '', duration: '1h', sure: '', period: '', round: 0 }));
   const what = ids?.length === 1 ? ids[0] : `all instances of ${service}`;
   const selection = { Service: service, IDs: ids, Node: node, Enable: !held, Period: '' };
   /** @type {any[]} */
@@ -105,6 +132,7 @@ function maintenance({ service, ids, node, held = false }) {
   const body = { ...selection, Period: me.period || (current.find((p) => p.Ends) ?? current[0])?.Period || '' };
   const { dry, error } = rehearse('maintenance', body, me.round);
   const risky = !held && dry?.Risky;
+  const hasNoEffect = held && dry && !dry.Periods.some((/** @type {any} */ p) => p.Ends);
   const verb = held ? 'End maintenance' : 'Start maintenance';
   /** @param {Element} form */
   const send = async (form) => {
@@ -112,9 +140,9 @@ function maintenance({ service, ids, node, held = false }) {
       me.period = ''; // The chosen period may have ended.
       return;
     }
-    const until = !held && me.minutes ? Date.now() + +me.minutes * MINUTE : 0;
-    const a = await request('PUT', 'x/maintenance', { ...body, Reason: me.reason, ...(until ? { Duration: `${me.minutes}m` } : {}) });
-    const said = `Maintenance ${held ? 'period ended' : 'started'} for ${what}${until ? `, until ${minute(until)}` : ''}.`;
+    const a = await request('PUT', 'x/maintenance', { ...body, ...(!held && periodRequest(me)) });
+    const continues = dry.Periods.some((/** @type {any} */ p) => !p.Ends) ? ' Other maintenance continues.' : '';
+    const said = held ? `Maintenance period ended for ${what}.${continues}` : `Maintenance started for ${what}, ${periodEnd(me)}.`;
     const undo = async () => {
       const reverse = { ...body, Enable: held, Reason: me.reason, Undo: true, Since: a.undoIndex, Period: a.body?.Period ?? body.Period };
       told(await request('PUT', 'x/maintenance', reverse), 'Maintenance change reverted.');
@@ -123,19 +151,15 @@ function maintenance({ service, ids, node, held = false }) {
     told(a, said, undo);
     stir();
   };
-  const why = html`<label class="field"><span>Reason</span>
-      <input required autofocus value=${me.reason} @input=${typed((v) => (me.reason = v))} placeholder="Shown to other operators"></label>
-    <fieldset class="choice"><legend>Duration</legend>${ENDS.map(
-      ([v, text]) => html`<label><input type="radio" name="ends" checked=${me.minutes === v} @change=${() => (me.minutes = v)}> <span>${text}</span></label>`,
-    )}</fieldset>`;
   return dialog(
     `${verb} for ${what}`,
     html`<form @submit=${submit(send)}>
-      ${datacenterLine()}${changedNotice(me)}${!held && why}${current.length > 1 && periodChoice(current, body.Period, me)}${preview(dry, error, held)}
-      ${risky && sureField(dry.Warning, service, me)}
+      ${datacenterLine()}${instanceLine({ service, ids, node })}${changedNotice(me)}${!held && periodFields(me)}
+      ${current.length > 1 && periodChoice(current, body.Period, me)}${preview(dry, error, held)}
+      ${risky && sureField(dry.Warning, service, me)}${hasNoEffect && nothingToEnd(dry, node)}
       <footer>
         ${cancel()}
-        <button class="main" disabled=${!dry || (risky && me.sure !== service)}>${verb}</button>
+        <button class="main" disabled=${!dry || hasNoEffect || !periodRequest(me) || (risky && !confirms(me.sure, service))}>${verb}</button>
       </footer>
     </form>`,
   );
@@ -165,12 +189,12 @@ function deregister({ service, ids, node }) {
   return dialog(
     `Deregister ${what}`,
     html`<form @submit=${submit(send)}>
-      ${datacenterLine()}<p>Deregistration removes instances from the catalog. The application keeps running and can register again.</p>
+      ${datacenterLine()}${instanceLine({ service, ids, node })}<p>Deregistration removes instances from the catalog. The application keeps running and can register again.</p>
       ${changedNotice(me)}${preview(dry, error, false)}
       ${must && sureField(why, service, me)}
       <footer>
         ${cancel()}
-        <button class="main ${must ? 'risky' : ''}" disabled=${!dry || (must && me.sure !== service)}>Deregister${
+        <button class="main ${must ? 'risky' : ''}" disabled=${!dry || (must && !confirms(me.sure, service))}>Deregister${
           dry?.Changes > 1 && ` ${dry.Changes} instances`
         }</button>
       </footer>
@@ -181,41 +205,87 @@ function deregister({ service, ids, node }) {
 /** Opens the dialog that ends a maintenance period. @param {Aim} aim */
 export const endMaintenance = (aim) => ask(() => maintenance({ ...aim, held: true }));
 
-/** Lists the instances that an undo would restore. @param {any} dry */
-function restoredInstances(dry) {
-  const { shown, note } = firstItems('restored', dry.Instances || [], 20, 'instance');
-  const item = (/** @type {any} */ { ID, Node }) => html`<li>${ID} <span class="dim">on ${Node}</span></li>`;
-  return html`<div class="preview">
-    <p>${dry.Changes ? `Instances to restore: ${dry.Changes}. Their checks are critical until they report a new result.` : 'No instances need to be restored.'}</p>
-    <ul class="revert-keys">${shown.map(item)}</ul>${note}
-    ${dry.filtered && html`<p>Instances on nodes that your token cannot read are skipped.</p>`}
-  </div>`;
+/**
+ * Restores instances, and reports how many were restored. An ID that several nodes had needs one request for each node.
+ * @param {any} body @param {any[]} chosen @param {any[]} all
+ */
+async function restoreChosen(body, chosen, all) {
+  /** @type {Map<string | undefined, string[]>} */
+  const idsByNode = new Map();
+  for (const { ID, Node } of chosen) {
+    const node = all.some((other) => other.ID === ID && other.Node !== Node) ? Node : body.Node;
+    idsByNode.set(node, [...(idsByNode.get(node) ?? []), ID]);
+  }
+  const restored = [];
+  for (const [Node, IDs] of idsByNode) {
+    const response = await request('PUT', 'x/deregister', { ...body, IDs, Node });
+    if (response.status !== 200) told(response, '');
+    restored.push(...(response.body?.Restored ?? []));
+  }
+  say(restored.length ? `Restored ${names(restored.slice(0, 3), restored.length)}.` : 'No instance was restored.');
+  stir();
 }
 /**
- * Opens the dialog that restores deregistered instances, or resumes a maintenance that has ended.
- * @param {'deregister' | 'maintenance'} act @param {Aim} aim @param {string} since the index or time after which changes are undone
+ * Opens the dialog that restores deregistered instances. Of several instances, none is selected at first, because some may
+ * have been retired on purpose.
+ * @param {Aim} aim @param {string} since the index or time after which deregistrations are listed
  */
-export function undoInstances(act, { service, ids, node }, since) {
-  const me = { sure: '', round: 0 };
-  const restores = act === 'deregister';
-  const what = ids ? ids[0] : `instances of ${service}`;
-  const verb = restores ? 'Restore' : 'Resume maintenance';
-  const body = { Service: service, IDs: ids, Node: node, Undo: true, Since: since, ...(!restores && { Enable: true }) };
+export function restoreInstances({ service, ids, node }, since) {
+  const me = { round: 0, selected: new Set() };
+  const body = { Service: service, IDs: ids, Node: node, Undo: true, Since: since };
   ask(() => {
-    const { dry, error } = rehearse(act, body, me.round);
-    const risky = !restores && dry?.Risky;
+    const { dry, error } = rehearse('deregister', body, me.round);
+    /** @type {any[]} */
+    const all = dry?.Instances ?? [];
+    const chosen = all.filter((instance) => all.length === 1 || me.selected.has(instanceKey(instance)));
+    /** @param {any} instance */
+    const item = (instance) => {
+      const key = instanceKey(instance);
+      const label = html`<span>${instance.ID} <span class="dim">on ${instance.Node}</span></span>`;
+      if (all.length === 1) return html`<li>${label}</li>`;
+      return html`<li><label class="check"><input type="checkbox" checked=${me.selected.has(key)}
+        @change=${() => void (me.selected.delete(key) || me.selected.add(key))}>${label}</label></li>`;
+    };
+    const { shown, note } = firstItems('restored', all, 20, 'instance');
+    const list = () => html`<div class="preview">
+      <p>${all.length > 1 && 'Select the instances to restore. The latest deregistration is first. '}${
+        all.length ? 'Restored checks are critical until they report a new result.' : 'No instances need to be restored.'}</p>
+      <ul class="revert-keys">${shown.map(item)}</ul>${note}
+      ${all.length > 1 && button(`Select all ${all.length}`, () => (me.selected = new Set(all.map(instanceKey))), false, 'plain')}
+      ${dry.filtered && html`<p>Instances on nodes that your token cannot read are skipped.</p>`}
+    </div>`;
+    /** @param {Element} form */
+    const send = async (form) => (await stillApplies(form, 'deregister', body, dry, me)) && restoreChosen(body, chosen, all);
+    return dialog(
+      `Restore ${ids ? ids[0] : `instances of ${service}`}`,
+      html`<form @submit=${submit(send)}>
+        ${datacenterLine()}${changedNotice(me)}${dry ? list() : preview(dry, error, false)}
+        <footer>${cancel()}<button class="main" disabled=${!chosen.length}>Restore${chosen.length > 1 && ` ${chosen.length} instances`}</button></footer>
+      </form>`,
+    );
+  });
+}
+/** Opens the dialog that resumes a maintenance that has ended. @param {Aim} aim @param {string} since the index or time before its end */
+export function resumeMaintenance(aim, since) {
+  const { service, ids, node } = aim;
+  const me = { sure: '', round: 0 };
+  const what = ids ? ids[0] : `instances of ${service}`;
+  const body = { Service: service, IDs: ids, Node: node, Undo: true, Since: since, Enable: true };
+  ask(() => {
+    const { dry, error } = rehearse('maintenance', body, me.round);
     /** @param {Element} form */
     const send = async (form) => {
-      if (!(await stillApplies(form, act, body, dry, me))) return;
-      told(await request('PUT', `x/${act}`, body), restores ? `Restored ${what}.` : `Maintenance resumed for ${what}.`);
+      if (!(await stillApplies(form, 'maintenance', body, dry, me))) return;
+      told(await request('PUT', 'x/maintenance', body), `Maintenance resumed for ${what}.`);
       stir();
     };
     return dialog(
-      restores ? `Restore ${what}` : `${verb} for ${what}`,
+      `Resume maintenance for ${what}`,
       html`<form @submit=${submit(send)}>
-        ${datacenterLine()}${changedNotice(me)}${restores && dry ? restoredInstances(dry) : preview(dry, error, false)}
-        ${risky && sureField(dry.Warning, service, me)}
-        <footer>${cancel()}<button class="main" disabled=${!dry?.Changes || (risky && me.sure !== service)}>${verb}</button></footer>
+        ${datacenterLine()}${instanceLine(aim)}${changedNotice(me)}${preview(dry, error, false)}
+        ${dry?.Risky && sureField(dry.Warning, service, me)}
+        ${dry?.Changes === 0 && html`<p class="bad">There is nothing to resume: the end time has passed, or the maintenance belonged to the node.</p>`}
+        <footer>${cancel()}<button class="main" disabled=${!dry?.Changes || (dry.Risky && !confirms(me.sure, service))}>Resume maintenance</button></footer>
       </form>`,
     );
   });

@@ -5,7 +5,7 @@ import { to } from './place.js';
 import { read } from './server.js';
 import { sign } from './signs.js';
 import { mayBeHidden, trouble } from './talk.js';
-import { clock, count, DAY, duration, full, iso, minute, moment, ms, names, SECOND, sentence, shortId } from './time.js';
+import { clock, count, DAY, duration, full, iso, minute, moment, ms, names, SECOND, sentence, shortId, untilText } from './time.js';
 import { each, html, own } from './view.js';
 
 const HIGHLIGHT_MS = 2500;
@@ -48,7 +48,7 @@ function statusChange(event) {
     if (event.Count > 2) return `is flapping, ${count(event.Count, 'status change')}`;
     return `${event.From === 'warning' ? 'had a warning' : 'failed'} for ${duration(ms(event.Time) - ms(event.First))}`;
   }
-  if (event.To === 'maintenance') return `put into maintenance${event.By ? ` by ${event.By}` : ''}`;
+  if (event.To === 'maintenance') return `put into maintenance${event.By ? ` by ${event.By}` : ''}${event.Until ? ` ${untilText(event.Until)}` : ''}`;
   if (event.To === 'passing') return event.From === 'maintenance' ? 'left maintenance' : `${is} passing${event.From ? ' again' : ''}`;
   if (event.To === 'away') return `${is} unreachable${event.Moved ? `, ${count(event.Moved, 'instance')} moved to other servers` : ''}`;
   if (event.To === 'warning') return `${plural ? 'have' : 'has'} a warning`;
@@ -111,7 +111,7 @@ function timeSpan(event) {
 /** @param {any} event */
 function fullReason(event) {
   const text = event.Kind === 'note' ? noteDetails(event) : event.Why !== event.Type && event.Why;
-  return html`${event.Undo && html`<span class="badge">undo</span>`}${text}${timeSpan(event)}`;
+  return html`${event.Undo && html`<span class="badge">undo</span>`}${event.Members}${event.Members && text && ': '}${text}${timeSpan(event)}`;
 }
 /** A loopback address identifies a caller only together with its server. @param {any} event */
 const callerOf = ({ By, Server }) => By && html`<a href=${to(['history'], { by: By })}>${By}</a>${Server && html` <span class="dim">on ${Server}</span>`}`;

@@ -4,6 +4,7 @@ import { eventColumns } from './events.js';
 import { undoButton } from './history_undo.js';
 import { asked, here, set, to } from './place.js';
 import { read } from './server.js';
+import { splitKey } from './splits.js';
 import { fixedTable } from './table.js';
 import { button, choose, mayBeHidden, submit, trouble, typed } from './talk.js';
 import { count, full, iso, MINUTE, ms } from './time.js';
@@ -27,6 +28,7 @@ const KINDS = [
 /** The API's parameters for a name. @type {[string, string][]} */
 const OBJECTS = [
   ['service', 'Service'],
+  ['instance', 'Instance ID'],
   ['node', 'Node'],
   ['key', 'Key prefix'],
 ];
@@ -35,11 +37,19 @@ const FILTERS = ['kind', 'object', 'name', 'by', 'from', 'to'];
 const selectedObject = () => OBJECTS.find(([value]) => value === asked('object'))?.[0] || 'service';
 const isFiltered = () => FILTERS.some((name) => name !== 'object' && asked(name));
 
-/** @param {number} limit */
-function readEvents(limit) {
-  const filters = { type: asked('kind'), [selectedObject()]: asked('name'), by: asked('by'), from: asked('from'), to: asked('before') || asked('to') };
+/** @param {string} object one of OBJECTS @param {string} name @param {number} limit */
+function readEventsOf(object, name, limit) {
+  const filters = { type: asked('kind'), [object]: name, by: asked('by'), from: asked('from'), to: asked('before') || asked('to') };
   const query = new URLSearchParams([...Object.entries(filters).filter(([, value]) => value), ['limit', String(limit)]]);
   return read(`x/events?${query}`, { alone: true, still: !!asked('before') });
+}
+/** The events of a service include the changes of its traffic split, which is a key. @param {number} limit */
+function readEvents(limit) {
+  const name = asked('name');
+  const result = readEventsOf(selectedObject(), name, limit);
+  const splits = name && selectedObject() === 'service' && readEventsOf('key', splitKey(name), limit).data;
+  if (!Array.isArray(result.data) || !Array.isArray(splits)) return result;
+  return { ...result, data: [...result.data, ...splits].sort((a, b) => ms(b.Time) - ms(a.Time)).slice(0, limit) };
 }
 
 /**
@@ -120,7 +130,7 @@ function eventPage({ events, error, filtered, next, note, since }) {
   const empty = html`<p class="none">${isFiltered() || asked('before') ? 'No events match.' : 'No events in history.'}</p>`;
   /** @param {string} label @param {string} before */
   const pageLink = (label, before) => html`<a class="button" href=${here({ before })} @click=${() => scrollTo(0, 0)}>${label}</a>`;
-  return html`${(filtered || !events.length) && mayBeHidden('some events')}${trouble(error)}
+  return html`${(filtered || error || !events.length) && mayBeHidden('some events')}${!events.length && trouble(error)}
     ${events.length ? fixedTable({ what: 'event', columns, key }, events) : !note && empty}
     ${note && html`<p class="hint cut">${note}</p>`}
     ${!!since && html`<p class="hint cut">History starts on ${full(since)}. Earlier changes are not retained.</p>`}

@@ -1,6 +1,6 @@
 /** The actions that undo an event of the History screen. Each one shows the server's preview before it changes anything. */
 
-import { endMaintenance, undoInstances } from './acts.js';
+import { endMaintenance, restoreInstances, resumeMaintenance } from './acts.js';
 import { revertKeys } from './kv/key_revert.js';
 import { clusterBlocked } from './server.js';
 import { button } from './talk.js';
@@ -26,8 +26,8 @@ export function undoButton(event) {
   if (event.Type === 'key') return revertButton(event);
   if (!event.Service) return null;
   const aim = { service: event.Service, ...(event.Count === 1 && { ids: [event.Instance], node: event.Node }) };
-  if (event.Type === 'deregistered') return action('Restore…', () => undoInstances('deregister', aim, justBefore(event)));
+  if (event.Type === 'deregistered') return action('Restore…', () => restoreInstances(aim, justBefore(event)));
   if (event.Type !== 'health') return null;
   if (event.To === 'maintenance') return action('End…', () => endMaintenance(aim));
-  return event.From === 'maintenance' ? action('Resume…', () => undoInstances('maintenance', aim, justBefore(event))) : null;
+  return event.From === 'maintenance' ? action('Resume…', () => resumeMaintenance(aim, justBefore(event))) : null;
 }

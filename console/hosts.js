@@ -1,5 +1,6 @@
 /** The list of hosts that run no agent, and the pages with the instances of one host or one zone. */
 
+import { hostMaintenance } from './host_maintenance.js';
 import { instanceBrowser } from './instances.js';
 import { asked, place, set, to } from './place.js';
 import { age, sign, strip } from './signs.js';
@@ -23,6 +24,9 @@ export const failingColumn = {
 /** @param {any} row */
 const serviceNames = (row) => names(row.ServiceNames, row.Services);
 
+/** Removes the port from the address of an instance. @param {string} text */
+const withoutPort = (text) => text.replace(/(\d+\.\d+):\d*|\[([\da-f:]+)\](?::\d*)?/gi, '$1$2');
+
 export function hostTable() {
   const hidesPassing = asked('h.state') === 'bad';
   return table({
@@ -31,6 +35,7 @@ export function hostTable() {
     what: 'host',
     suggestsRules: true,
     find: 'Filter by address, zone or reason',
+    terms: withoutPort,
     key: (row) => row.Address,
     href: (row) => to(['host', row.Address]),
     tools: html`<label class="check"><input type="checkbox" checked=${hidesPassing}
@@ -58,7 +63,11 @@ export function hostTable() {
 /** @param {string} title @param {'address' | 'zone'} scope */
 function instancesOf(title, scope) {
   const [name] = place.args;
-  return html`<div class="head"><h1>${title} ${name}</h1><p class="lead">The service instances ${scope === 'zone' ? 'in this zone' : 'at this address'}.</p></div>
+  const maintenance = scope === 'address' && name ? hostMaintenance({ kind: 'host', name }) : null;
+  return html`<div class="head with-acts">
+      <div><h1>${title} ${name}</h1><p class="lead">The service instances ${scope === 'zone' ? 'in this zone' : 'at this address'}.</p>${maintenance?.status}</div>
+      ${maintenance?.action}
+    </div>
     ${name && instanceBrowser(scope, name)}`;
 }
 export const host = () => instancesOf('Host', 'address');

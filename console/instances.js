@@ -2,6 +2,7 @@
 
 import { acts } from './acts.js';
 import { checkList } from './checks.js';
+import { instancePeriods } from './host_maintenance.js';
 import { instanceKey, parseInstanceKey } from './instance_key.js';
 import { asked, here, set, to } from './place.js';
 import { read } from './server.js';
@@ -9,7 +10,7 @@ import { age, axis, lane, sign, STATES, WORDS } from './signs.js';
 import { firstRow, table } from './table.js';
 import { button, copy, facts, firstItems, mayBeHidden, oneLine, trouble } from './talk.js';
 import { amount, clock, count, full, iso, past, SECOND, shortId, span } from './time.js';
-import { html } from './view.js';
+import { html, own } from './view.js';
 
 /** @typedef {'service' | 'node' | 'address' | 'zone'} Scope the parameter of x/list/instances that selects the instances */
 
@@ -133,6 +134,7 @@ function instanceDetail(scope, name, id) {
     ${facts([
       ['Service', html`<a href=${to(['service', row.Service], { i: instanceKey(row) })}>${row.Service}</a>`],
       ['Address', copy(row.Address)],
+      ['Maintenance', instancePeriods(row)],
       ['Weight', row.Weight],
       ['Node', html`<a href=${to(['node', row.Node])}>${row.Node}</a>`],
       ['Zone', row.Zone],
@@ -146,13 +148,15 @@ function instanceDetail(scope, name, id) {
 }
 
 /**
- * Renders the table and, beside it, the instance that the URL selects, or else the first instance.
+ * Renders the table and, beside it, the instance that the URL selects, or else the instance that was first when the page opened.
  * @param {Scope} scope @param {string} name @param {unknown} [below] content below the table
  */
 export function instanceBrowser(scope, name, below) {
   const instances = instanceTable(scope, name);
   const first = firstRow(instances);
-  const chosen = asked('i') || (first ? instances.key(first) : '');
+  const initial = own(`first instance ${scope} ${name}`, () => ({ key: '' }));
+  initial.key ||= first ? instances.key(first) : '';
+  const chosen = asked('i') || initial.key;
   return html`<div class="split ${asked('i') ? 'open' : ''}">
     <div>${table({ ...instances, chosen })}${below}</div>
     <aside class="detail">${chosen && [{ ...instanceDetail(scope, name, chosen), key: chosen }]}</aside>

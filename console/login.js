@@ -1,6 +1,5 @@
 /** The login screen: log in with an ACL token or an external JWT, and log out. It replaces any screen that needs a login. */
 
-import { discardDrafts } from './drafts.js';
 import { asked, go, place } from './place.js';
 import { datacenterFailure, hasAcls, hasToken, leaderMissing, link, loginEnded, loginOptions, read, request, self, useToken } from './server.js';
 import { button, closeDialog, rememberField, say, submit, tokenForm, typed } from './talk.js';
@@ -10,7 +9,6 @@ import { draw, html, own } from './view.js';
 /** Forgets the token and all drafts, and deletes the token if a JWT login created it. */
 export async function logOut() {
   const deletion = loginOptions.temporary ? await request('POST', 'acl/logout') : null;
-  discardDrafts();
   await useToken('');
   // 403 means that the token has already expired or been deleted.
   const remains = deletion && deletion.status !== 200 && deletion.status !== 403;
@@ -49,19 +47,14 @@ function anonymousIsDenied() {
   return data ? data.CanReadAnything === false : error?.Status === 403;
 }
 
-async function continueAnonymously() {
-  discardDrafts();
-  await useToken('');
-}
-
 function loginForms() {
-  // A dialog of the ended login would cover the forms. Drafts remain for the next login.
+  // A dialog of the ended login would cover the forms.
   if (loginEnded) own('ended login', () => queueMicrotask(closeDialog));
   const isDenied = anonymousIsDenied();
   const isOptional = loginEnded && overviewNow().data && !isDenied;
   return html`<div class="start"><h1>Log in</h1>
     ${loginEnded ? html`<p class="lead" role="alert"><b class="bad">${loginEnded}</b> Log in again to continue.</p>` : isDenied && html`<p class="lead">This cluster requires a token.</p>`}
-    ${isOptional && html`<div class="acts">${button('Continue without a token', continueAnonymously)}</div>`}
+    ${isOptional && html`<div class="acts">${button('Continue without a token', () => useToken(''))}</div>`}
     <section><h2>ACL token</h2>${tokenForm()}</section>
     <section><h2>External JWT</h2>${jwtForm()}</section></div>`;
 }

@@ -1,6 +1,7 @@
 /** The Nodes screen with its tabs for nodes and hosts, and the page of one node with its health checks, metadata, lock sessions and instances. */
 
 import { checkList } from './checks.js';
+import { hostMaintenance } from './host_maintenance.js';
 import { attributedReason, failingColumn, hostTable } from './hosts.js';
 import { instanceBrowser, pairs } from './instances.js';
 import { asked, place, set, to } from './place.js';
@@ -92,8 +93,9 @@ export function node() {
     return html`<div class="head"><h1>${name}</h1>${data === null && !error && missing}</div>${trouble(error)}`;
   }
   const addresses = pairs(record.TaggedAddresses);
-  return html`<div class="head"><h1>${record.Node}</h1><p class="lead">${copy(record.Address)}${record.ID && html` · ID ${copy(record.ID)}`}</p>
-      ${owningServerNote(record.Node)}</div>
+  const { status, action } = hostMaintenance({ kind: 'node', name: record.Node });
+  return html`<div class="head with-acts"><div><h1>${record.Node}</h1><p class="lead">${copy(record.Address)}${record.ID && html` · ID ${copy(record.ID)}`}</p>
+      ${status}${owningServerNote(record.Node)}</div>${action}</div>
     <div class="node-summary">
       <section class="node-checks"><h2>Health checks</h2>${nodeChecks(name)}</section>
       <section class="node-metadata">

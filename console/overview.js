@@ -258,7 +258,11 @@ function figures(f) {
 export function overview() {
   const { data: o, error } = read('x/overview');
   if (!o) return error ? html`<h1>The overview is unavailable.</h1>${trouble(error)}${problems()}` : html`<h1 class="waits"> </h1>`;
-  if (error || o.Access === 'none') return html`<h1>You cannot read any service.</h1>${trouble(error) || accessNote(o)}${problems()}`;
+  if (error || o.Access === 'none') {
+    const readsKeys = read('kv/?keys&separator=/').data?.length > 0;
+    const advice = readsKeys ? html`<p class="lead">You can read keys in <a href=${to(['keys'])}>Key/Value</a>.</p>${accessNote(o)}` : trouble(error) || accessNote(o);
+    return html`<h1>You cannot read any service.</h1>${advice}${problems()}`;
+  }
   const onlyServers = !o.Services || (o.Services === 1 && o.Roll?.[0]?.[0] === 'consul');
   const limited = accessNote(o);
   if (onlyServers && !limited && !o.NeedsTotal && !o.UnhealthyNodesTotal) return nothing();

@@ -1,5 +1,6 @@
 /** One search for everything there is and for everything one can do, and the keys that do it. */
 
+import { instanceKey } from './instance_key.js';
 import { logOut } from './login.js';
 import { go, place, set, wish, wishes } from './place.js';
 import { atMoment, hasToken, request } from './server.js';
@@ -57,7 +58,7 @@ function moments(text) {
 /** @param {any} h @returns {Hit} */
 function found(h) {
   const [screen, thing = '', more = ''] = h.Go || [];
-  const query = { route: { q: more }, policy: { policy: more } }[/** @type {string} */ (h.Kind)] || { i: more };
+  const query = { route: { q: more }, policy: { policy: more } }[/** @type {string} */ (h.Kind)] || { i: h.Node && instanceKey({ Node: h.Node, ID: more }) };
   return { kind: h.Kind, name: h.Name, detail: h.Detail, state: h.State, run: () => go([screen, thing], query) };
 }
 

@@ -10,6 +10,7 @@
  * The token is kept in memory, and also in sessionStorage if the user asks for that. It never appears in a URL.
  */
 
+import { discardDrafts } from './drafts.js';
 import { datacenter, followLinkedDatacenter, serverUrl } from './place.js';
 import { full, iso, past, SECOND } from './time.js';
 import { discardOwned, draw, drawing } from './view.js';
@@ -79,6 +80,8 @@ function errorBody(text) {
     return null; // Most errors are plain text.
   }
 }
+/** Some errors have Consul's text for its clients, including a link to its manual. */
+const CONSUL_DOCS_LINK = / See https:\/\/\S*(consul\.io|hashicorp\.com)\S*/;
 /** @param {Response} response @param {string} text @param {any} body @returns {Trouble} */
 function errorOf(response, text, body) {
   const Status = response.status;
@@ -86,7 +89,7 @@ function errorOf(response, text, body) {
   if (body?.Needs || body?.Message) return { Status, Message: body.Message || '', Needs };
   const readable = text.trim() && !/^\s*([<{[]|Invalid URL path)/.test(text);
   const fallback = Status === 404 ? 'The server returned 404 (not found).' : `The server returned ${Status}.`;
-  return { Status, Message: readable ? text.trim() : fallback, Needs };
+  return { Status, Message: readable ? text.trim().replace(CONSUL_DOCS_LINK, '') : fallback, Needs };
 }
 /** Describes a response that the server's API never sends, or returns ''. @param {string} method @param {Response} response */
 function proxyError(method, { type, status, headers }) {
@@ -192,13 +195,15 @@ function markLinkDown() {
  * currentAt is the time at which the data was current. failure is the reason why the latest load was unavailable.
  * @typedef {{ url: string, subject: string, method: string, body?: unknown, live: boolean, busy: boolean, again: boolean,
  *             used: number, remote?: boolean, data?: any, error?: Trouble, filtered?: boolean, ageMs?: number,
- *             headers?: Headers, currentAt?: number, failure?: string }} Read
+ *             headers?: Headers, currentAt?: number, failure?: string, shownAt?: number }} Read
  */
 /** @type {Map<string, Read>} */
 const reads = new Map();
 /** The latest read of each subject. It is shown while a variant with another filter, order or time loads. @type {Map<string, Read>} */
 const latest = new Map();
 const CACHED_MAX = 120;
+/** A response that has not been on the page for this long is not shown as live while its successor loads. */
+const OUTDATED_MS = 3 * SECOND;
 
 /** Adds the selected point in history to a path. @param {string} path */
 export const atMoment = (path) => (past() ? withQuery(path, `at=${iso(past())}`) : path);
@@ -229,10 +234,11 @@ export function read(path, { still, now, exact, alone, remote, body, method = bo
     void load(entry);
   }
   entry.used = drawing();
-  if (entry.data !== undefined || entry.error) return entry;
+  if (entry.data !== undefined || entry.error) return Object.assign(entry, { shownAt: Date.now() });
   const previous = latest.get(entry.subject);
   entry.currentAt = previous?.currentAt;
-  return previous || {};
+  const isUsable = previous && (!link.up || Date.now() - (previous.shownAt ?? previous.currentAt ?? 0) < OUTDATED_MS);
+  return isUsable ? Object.assign(previous, { shownAt: Date.now() }) : {};
 }
 /** Stores a response. Earlier data stays while the server is unavailable. @param {Read} entry @param {Answer} answer */
 function store(entry, answer) {
@@ -517,6 +523,11 @@ export async function useToken(token, { remember = false, temporary = false } = 
     return { Status: 403, Message: 'ACL not found. The secret ID is wrong, or its token was deleted or has expired.' };
   }
   if (answer && answer.status !== 200) return answer.error || null;
+  if (secret && token !== secret) {
+    // The next user of the tab must not see the input of this login.
+    discardDrafts();
+    discardOwned();
+  }
   secret = token;
   self = answer && answer.body;
   expiration = self?.ExpirationTime || '';

@@ -5,7 +5,7 @@ import { migrationSection } from './migration.js';
 import { datacenter } from './place.js';
 import { cluster, datacenterFailure, leaderMissing, link, permissionMissing, request, stir, writeBlocked } from './server.js';
 import { age } from './signs.js';
-import { ask, button, cancel, closeDialog, confirmByName, copy, dialog, download, submit, told, trouble, typed } from './talk.js';
+import { ask, button, cancel, closeDialog, confirmByName, copy, dialog, download, say, submit, told, trouble, typed } from './talk.js';
 import { amount, count, iso } from './time.js';
 import { upgradeSection } from './upgrade.js';
 import { each, html, own } from './view.js';
@@ -78,11 +78,35 @@ async function save() {
   if (!told(a, current ? 'Snapshot saved.' : "Snapshot saved from this server's data. It may lack the latest changes.")) return;
   download(`rollcall-${iso(Date.now()).replaceAll(':', '')}.tgz`, a.body);
 }
+/** Renders the lists of a restore's dry run, as `rollcall snapshot restore -dry-run` prints them. @param {any} report */
+function plannedChanges(report) {
+  /** @param {any} token */
+  const token = ({ Description, AccessorID }) => `${Description} (${AccessorID})`;
+  /** @type {[string, any, (item: any) => string][]} */
+  const groups = [
+    ['Tokens to restore', report.TokensRestored, token],
+    ['Tokens to remove', report.TokensRemoved, token],
+    ['Revoked tokens that stay deleted', report.TokensLeftRevoked, token],
+    ['Traffic splits to change', report.SplitsChanged, (s) => `${s.Service}: from ${s.Before || 'no split'} to ${s.After || 'no split'}`],
+    ['Traffic splits to keep', report.SplitsKept, (s) => `${s.Service}: keeps ${s.Before || 'no split'} instead of ${s.After || 'no split'}`],
+    ['Previews to change', report.PreviewsChanged, (p) => `${p.Service} at ${p.Host}: from ${p.Before || 'no preview'} to ${p.After || 'no preview'}`],
+  ];
+  const lists = groups.filter(([, group]) => group?.Count > 0).map(([title, { Count, Tokens, Splits, Previews }, describe]) => {
+    const items = (Tokens ?? Splits ?? Previews).map(describe);
+    if (Count > items.length) items.push(`and ${amount(Count - items.length)} more`);
+    return html`<p><b>${title}: ${amount(Count)}</b></p><ul class="revert-keys">${items.map((/** @type {string} */ item) => html`<li>${item}</li>`)}</ul>`;
+  });
+  return lists.length ? lists : 'No token, traffic split or preview will change.';
+}
 /** @param {File} file */
-const restore = (file) =>
+async function restore(file) {
+  say(`Verifying ${file.name}…`);
+  const dryRun = await request('PUT', 'snapshot/dry-run', file);
   confirmByName({
     title: 'Restore a snapshot',
-    text: html`All services, keys, sessions and tokens are replaced with the contents of <b>${file.name}</b> (${amount(Math.ceil(file.size / 1024))} KiB). Changes made after the snapshot are lost.`,
+    text: html`The keys, ACLs and prepared queries are replaced with the contents of <b>${file.name}</b> (${amount(Math.ceil(file.size / 1024))} KiB).
+      Registered instances, sessions and held locks are unchanged.
+      <div class="preview">${dryRun.status === 200 ? plannedChanges(dryRun.body) : `The preview failed: ${dryRun.error?.Message}`}</div>`,
     name: 'restore',
     verb: 'Restore',
     act: async () => {
@@ -90,13 +114,14 @@ const restore = (file) =>
       stir();
     },
   });
+}
 const snapshots = () => {
   /** @param {Event} e */
   const pick = (e) => {
     const field = /** @type {HTMLInputElement} */ (e.target);
     const file = field.files?.[0];
     field.value = '';
-    if (file) restore(file);
+    if (file) void restore(file);
   };
   const blocked = writeBlocked('acl');
   return html`<section><h2>Snapshots</h2>

@@ -10,7 +10,7 @@ import { serviceSplit, splitButton } from './splits.js';
 import { outdatedSyncs } from './syncs.js';
 import { table } from './table.js';
 import { lookupScope, noConsumers, reason, trouble } from './talk.js';
-import { amount, clock, minute, past, sentence } from './time.js';
+import { amount, clock, past, sentence, untilText } from './time.js';
 import { html } from './view.js';
 
 export function services() {
@@ -19,7 +19,7 @@ export function services() {
     url: `x/list/services${bad ? '?state=bad' : ''}`,
     what: 'service',
     suggestsRules: true,
-    find: 'Filter by name, tag, owner or reason',
+    find: 'Filter by name, tag, address, owner or reason',
     key: (r) => r.Service,
     href: (r) => to(['service', r.Service]),
     tools: html`<label class="check"><input type="checkbox" checked=${bad}
@@ -121,7 +121,7 @@ function summary(s) {
   return html`<p class="lead">
       <b>${some}</b>${s.Total ? ' healthy' : ' at this time'}.${bad && s.Since && html` ${sinceLabel(s)} ${clock(s.Since)} (${age(s.Since)}).`}${
         s.Why && html` <span class="why">${sentence(s.Why)}.</span>`
-      }${s.State === 'maintenance' && s.Until && ` In maintenance until ${minute(+new Date(s.Until))}.`}${s.Owner && ` Owner: ${s.Owner}.`}${
+      }${s.State === 'maintenance' && s.Until && ` In maintenance ${untilText(s.Until)}.`}${s.Owner && ` Owner: ${s.Owner}.`}${
         s.Notes && html` <a href=${to(['keys', s.Notes])}>Runbook</a>`
       }</p>
     ${

@@ -13,10 +13,11 @@ const NONE = html`<span class="dim">–</span>`;
 function invalidateButton(session) {
   const name = session.Name || session.ID;
   const effect = session.Behavior === 'delete' ? 'The keys that this session has locked are deleted' : 'The locks of this session are released';
+  const delay = shortDuration(session.LockDelay > 0 ? `${session.LockDelay / 1e9}s` : session.LockDelay || '0s'); // session/info has nanoseconds
   const confirm = () =>
     confirmByName({
       title: `Invalidate session ${name}`,
-      text: `${effect} immediately. The lock holder may not notice and may keep running.`,
+      text: `${effect} immediately.${delay === '0s' ? '' : ` No session can acquire them during the lock delay of ${delay}.`} The lock holder may not notice and may keep running.`,
       name,
       verb: 'Invalidate',
       act: async () => {
@@ -30,7 +31,7 @@ function invalidateButton(session) {
 /** Renders the sessions of a node, or all sessions. A session has one row for each lock. @param {string} [node] */
 export function sessionTable(node) {
   /** @type {import('./table.js').Column} */
-  const nodeColumn = { sort: 'Node', title: 'Node', hide: 's', cell: (row) => html`<a href=${to(['node', row.Node])}>${oneLine(row.Node)}</a>` };
+  const nodeColumn = { sort: 'Node', title: 'Node', width: 'w-team', hide: 's', cell: (row) => html`<a href=${to(['node', row.Node])}>${oneLine(row.Node)}</a>` };
   return table({
     id: 'sessions.',
     url: `x/list/sessions?all${node ? `&node=${encodeURIComponent(node)}` : ''}`,
@@ -49,7 +50,7 @@ export function sessionTable(node) {
       { sort: 'ID', title: 'ID', width: 'w-age', hide: 's', cell: (row) => copy(row.ID, row.ID.slice(0, 8)) },
       ...(node ? [] : [nodeColumn]),
       { sort: 'Key', title: 'Lock', cell: (row) => (row.Key ? html`<a href=${to(['keys', row.Key])}>${row.Key}</a>` : NONE) },
-      { title: 'Checks', hide: 'm', cell: (row) => row.Checks?.join(', ') || NONE },
+      { title: 'Checks', width: 'w-team', hide: 'l', cell: (row) => (row.Checks?.length ? oneLine(row.Checks.join(', ')) : NONE) },
       { title: 'Behavior', width: 'w-number', hide: 'm', cell: (row) => row.Behavior },
       { title: 'Lock delay', width: 'w-team', hide: 'm', number: true, cell: (row) => shortDuration(row.LockDelay || '') || NONE },
       { sort: 'TTL', title: 'TTL', width: 'w-last', hide: 's', number: true, cell: (row) => shortDuration(row.TTL || '') || NONE },

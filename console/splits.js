@@ -22,7 +22,7 @@ const SERVICES_SHOWN = 10;
 /** Returns undefined while loading, and after an error. @returns {Split[] | undefined} */
 const allSplits = () => read('routes/splits').data;
 /** @param {string} service */
-const splitKey = (service) => `routes/${service.replace(/[A-Z]/g, (letter) => letter.toLowerCase())}/_split`;
+export const splitKey = (service) => `routes/${service.replace(/[A-Z]/g, (letter) => letter.toLowerCase())}/_split`;
 /** @param {string} service */
 export const splitOf = (service) => allSplits()?.find((split) => split.Key === splitKey(service));
 /** Returns the requested shares: "stable 95%, canary 5%". @param {Group[]} groups */

@@ -20,18 +20,19 @@ const ALL = 120; // so many rows are drawn without looking at what can be seen
  * under: a second line outside the row's link. isSet: a table of one page omits the column if no row has a value.
  * @typedef {{ url: string, columns: Column[], key: (row: any) => string, what: string, id?: string, href?: (row: any) => string,
  *             chosen?: string, empty?: string | ((data: any) => unknown), note?: (data: any) => unknown, tools?: unknown,
- *             find?: string, unit?: string, suggestsRules?: boolean }} Table
+ *             find?: string, unit?: string, suggestsRules?: boolean, terms?: (filter: string) => string }} Table
  * id: where a screen has several tables, what their settings begin with. find: what one can filter by; without it there
  * is no filter. empty: the text for a list without rows. note: a remark above the rows. Both receive the response.
+ * terms: converts the text of the filter for the server.
  * unit: the noun of the row count, if it differs from `what`.
  * suggestsRules: the table lists the whole catalog, so a token without access is shown the rules for all names.
  */
 
 /** @param {Table} t @param {number} page */
-function pageUrl({ url, id = '' }, page) {
+function pageUrl({ url, id = '', terms = String }, page) {
   const q = new URLSearchParams();
   if (asked(`${id}sort`)) q.set('sort', asked(`${id}sort`));
-  if (asked(`${id}q`)) q.set('q', asked(`${id}q`));
+  if (asked(`${id}q`)) q.set('q', terms(asked(`${id}q`)));
   q.set('offset', String(page * PAGE));
   q.set('limit', String(PAGE));
   return `${url}${url.includes('?') ? '&' : '?'}${q}`;

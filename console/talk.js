@@ -74,6 +74,11 @@ export function datacenterLine(replicated = false) {
   return name && html`<p class="target">Datacenter: <b>${name}</b>${others}</p>`;
 }
 
+/** Returns a name as a user can type it: without line breaks, control characters and surplus spaces. @param {string} name */
+const typable = (name) => name.replace(/[\s\p{Cc}\p{Cf}]+/gu, ' ').trim();
+/** Returns true if the user has typed a name as it is shown. @param {string} text @param {string} name */
+export const confirms = (text, name) => typable(text) === typable(name);
+
 /**
  * Asks before something that cannot be taken back: @name has to be typed.
  * @param {{ title: string, text: unknown, name: string, verb: string, act: () => Promise<unknown>, replicated?: boolean }} o
@@ -90,12 +95,12 @@ export const confirmByName = ({ title, text, name, verb, act, replicated }) =>
       html`<form @submit=${submit(done)}>
         ${datacenterLine(replicated)}<p>${text}</p>
         <label class="field">
-          <span>Type <b>${name}</b> to confirm</span>
+          <span>Type <b>${typable(name)}</b> to confirm</span>
           <input autofocus spellcheck="false" autocomplete="off" value=${me.typed} @input=${typed((v) => (me.typed = v))}>
         </label>
         <footer>
           ${cancel()}
-          <button class="main risky" disabled=${me.typed !== name}>${verb}</button>
+          <button class="main risky" disabled=${!confirms(me.typed, name)}>${verb}</button>
         </footer>
       </form>`,
     );
@@ -137,7 +142,8 @@ const showPartialResult = (message) =>
 /** Says what came of a request, and whether it was done. @param {import('./server.js').Answer} a @param {string} text @param {() => unknown} [undo] */
 export function told(a, text, undo) {
   const good = a.status >= 200 && a.status < 300;
-  if (good) say(text, undo);
+  const warning = a.headers?.get('X-Definition-Warnings');
+  if (good) say(warning ? `${text} Warning: ${warning}` : text, undo);
   else if (a.error?.Message.startsWith('Partially applied:')) showPartialResult(a.error.Message);
   else say(a.error?.Needs ? `${a.error.Message} Required rule: ${a.error.Needs}` : a.error?.Message || 'The request failed.');
   return good;
@@ -206,7 +212,9 @@ export function accessNote(data) {
   if (!data?.MissingPermissions?.length) return null;
   const token = hasToken() ? 'Your token' : 'The anonymous token';
   const effect = data.Access === 'none' ? ', so no entries are shown' : ' for some names, so entries may be missing';
-  return html`<p class="hint">${token} lacks ${names(data.MissingPermissions)}${effect}.${loginLink()}</p>`;
+  // Hidden keys never hide a whole entry.
+  const missing = data.MissingPermissions.filter((permission) => data.Access !== 'none' || !permission.startsWith('key:'));
+  return html`<p class="hint">${token} lacks ${names(missing)}${effect}.${loginLink()}</p>`;
 }
 
 // ---- the scope of consumer data ----
@@ -259,12 +267,21 @@ export function firstItems(key, items, first, noun, plural = `${noun}s`) {
 
 // ---- small things ----
 
+/** Returns a listener that ignores clicks until the previous one has finished. @param {() => unknown} click */
+const once = (click) => (/** @type {Event} */ e) => {
+  const target = /** @type {Element} */ (e.currentTarget);
+  if (busy.has(target)) return;
+  const result = click();
+  if (!(result instanceof Promise)) return;
+  busy.add(target);
+  void result.finally(() => busy.delete(target));
+};
 /**
  * Returns a button. It is disabled if @blocked is truthy; a string is also shown as the tooltip.
  * @param {unknown} label @param {() => unknown} click @param {unknown} [blocked] @param {string} [kind]
  */
 export const button = (label, click, blocked, kind) => html`<button type="button" class=${kind} disabled=${!!blocked}
-  data-tip=${typeof blocked === 'string' ? blocked : null} @click=${click}>${label}</button>`;
+  data-tip=${typeof blocked === 'string' ? blocked : null} @click=${once(click)}>${label}</button>`;
 export const cancel = () => button('Cancel', closeDialog);
 
 /** Returns one line that ends with an ellipsis if the text does not fit. The tooltip has the whole text. @param {string} text @param {string} [tip] */

@@ -94,6 +94,20 @@ export function clock(when, from = moment()) {
   if (gap > 0 && gap < 6 * DAY) return weekday(t);
   return Math.abs(gap) < 300 * DAY ? day(t) : year(t);
 }
+/** Returns "until 14:30", with the date if the end is not near. @param {When} end */
+export function untilText(end) {
+  const t = ms(end);
+  if (!t) return 'until it is ended';
+  return `until ${Math.abs(t - Date.now()) < 20 * HOUR ? '' : `${day(t)} `}${minute(t)}`;
+}
+/** @type {Record<string, number>} */
+const UNITS = { s: SECOND, m: MINUTE, h: HOUR, d: DAY };
+/** Converts a text such as "1h30m" or "2d" to milliseconds. Returns 0 if it is invalid. @param {string} text */
+export function parseDuration(text) {
+  const compact = text.replaceAll(' ', '');
+  if (!/^(\d{1,6}(\.\d+)?[smhd])+$/.test(compact)) return 0;
+  return Math.round([...compact.matchAll(/([\d.]+)(.)/g)].reduce((sum, [, number, unit]) => sum + +number * UNITS[unit], 0));
+}
 /** @param {number} t */
 export function duration(t) {
   const s = Math.max(0, Math.round(t / SECOND));

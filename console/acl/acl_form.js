@@ -5,6 +5,7 @@ import { selectedName } from '../datacenters.js';
 import { read, request, stir, writeBlocked } from '../server.js';
 import { sign } from '../signs.js';
 import { cancel, choose, submit, typed } from '../talk.js';
+import { parseDuration, SECOND } from '../time.js';
 import { draw, html, own } from '../view.js';
 
 /**
@@ -159,6 +160,14 @@ export function aclForm(kind, stored, done) {
   const save = async () => {
     lists.forEach((list, i) => addEntry(list, form.entries[i], values)); // A name that was typed but not added is not lost.
     const fields = changedFields(form.original, values);
+    if (fields.ExpirationTTL) {
+      const ttl = parseDuration(values.ExpirationTTL);
+      if (!ttl) {
+        form.error = `The expiration TTL “${values.ExpirationTTL}” is invalid. Use a duration such as 30m, 8h or 7d.`;
+        return;
+      }
+      fields.ExpirationTTL = `${ttl / SECOND}s`; // The API has no unit for days.
+    }
     const response = await (stored ? updateFields(kind, stored.AccessorID || stored.ID, fields, form.original) : request('PUT', `acl/${kind}`, fields));
     Object.assign(form, { error: response.error?.Message || '', conflict: [] });
     if (response.status === CONFLICT && response.body) {

@@ -168,7 +168,7 @@ export function policyDetail(nameOrId) {
     </fieldset>
     <p>Rules</p>${rulesField('Rules', values.Rules, edit('Rules'), { readonly, errorLine })}
     <p class="syntax-warning" role="status">${draft?.Error && html`${sign('warning', true)}${draft.Error}`}</p>
-    <footer><span class="dim">${!readonly && 'Suggestions appear as you type.'}</span><span class="push"></span>
+    <footer><span class="dim">${!readonly && 'Select a suggestion with ↓ and Enter.'}</span><span class="push"></span>
       ${modified && button('Discard changes', discard)}
       ${policy ? actions() : aclButton('Create', () => create(values), !values.Name || !!draft?.Error, 'main')}</footer>
     ${summary}`;

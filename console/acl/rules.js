@@ -39,12 +39,15 @@ export async function known(kind, begins) {
  * @typedef {{ text: string, note: string, from: number, insert: string, caret: number }} Hint
  * from: where in the text what it replaces begins. caret: where to go on, counted from there.
  */
-/** What could stand at the caret. @param {string} text @param {number} at @returns {Promise<Hint[]>} */
-async function hints(text, at) {
+/**
+ * What could stand at the caret. An empty line has suggestions only on request.
+ * @param {string} text @param {number} at @param {boolean} requested @returns {Promise<Hint[]>}
+ */
+async function hints(text, at, requested) {
   const line = text.slice(text.lastIndexOf('\n', at - 1) + 1, at);
   const free = /^\s*(\n|$)/.test(text.slice(at));
   const word = line.match(/^\s*(\w*)$/);
-  if (word && free && (word[1] || at)) {
+  if (word && free && (word[1] || requested)) {
     return BEGINNINGS.filter(([s]) => s.startsWith(word[1])).map(([s, note]) => {
       const whole = UNNAMED_RESOURCES.includes(s);
       const insert = whole ? `${s} = "read"` : `${s} "" { policy = "read" }`;
@@ -75,16 +78,16 @@ async function hints(text, at) {
  * @param {{ readonly: boolean, errorLine: number }} options
  */
 export function rulesField(label, text, change, { readonly, errorLine }) {
-  const me = own(`rules ${label}`, () => ({ hints: /** @type {Hint[]} */ ([]), on: 0, x: 0, y: 0, asked: 0 }));
+  const me = own(`rules ${label}`, () => ({ hints: /** @type {Hint[]} */ ([]), on: -1, x: 0, y: 0, asked: 0 }));
   /** @param {HTMLTextAreaElement} field */
-  const look = async (field) => {
+  const look = async (field, requested = false) => {
     const asked = ++me.asked;
     const at = field.selectionStart;
-    const found = (await hints(field.value, at)).slice(0, 8);
+    const found = (await hints(field.value, at, requested)).slice(0, 8);
     if (asked !== me.asked) return;
     const lines = field.value.slice(0, at).split('\n');
     me.hints = document.activeElement === field ? found : [];
-    me.on = 0;
+    me.on = -1;
     me.x = Math.min(40, lines[lines.length - 1].length);
     me.y = lines.length * LINE_HEIGHT_PX + 10 - field.scrollTop;
     draw();
@@ -101,16 +104,17 @@ export function rulesField(label, text, change, { readonly, errorLine }) {
   /** @param {KeyboardEvent} e */
   const key = (e) => {
     const field = /** @type {HTMLTextAreaElement} */ (e.currentTarget);
-    if (e.key === ' ' && e.ctrlKey && !readonly) void look(field);
+    if (e.key === ' ' && e.ctrlKey && !readonly) void look(field, true);
     const n = me.hints.length;
     const act = {
       ArrowDown: () => (me.on = (me.on + 1) % n),
-      ArrowUp: () => (me.on = (me.on + n - 1) % n),
+      ArrowUp: () => (me.on = (Math.max(me.on, 0) + n - 1) % n),
       Enter: () => take(field, me.hints[me.on]),
       Tab: () => take(field, me.hints[me.on]),
       Escape: () => (me.hints = []),
     }[e.key];
-    if (!n || !act) return false;
+    // Enter and Tab accept only a suggestion that the user has selected.
+    if (!n || !act || (me.on < 0 && ['Enter', 'Tab'].includes(e.key))) return false;
     e.preventDefault();
     e.stopPropagation();
     act();
@@ -132,6 +136,7 @@ export function rulesField(label, text, change, { readonly, errorLine }) {
   /** @param {HTMLTextAreaElement} field */
   const input = (field) => {
     change(field.value);
+    me.on = -1;
     void look(field);
   };
   const format = text.trimStart().startsWith('{') ? 'json' : 'hcl';

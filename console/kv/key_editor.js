@@ -4,7 +4,7 @@ import { checkSyntax, codeEditor, formatSelector, syntaxWarning } from '../code.
 import { changes, tally } from '../diff.js';
 import { createDrafts } from '../drafts.js';
 import { revertKeys } from './key_revert.js';
-import { baseOf, decodeBytes, decodeText, keyPath, putKey } from './key_values.js';
+import { baseOf, decodeBytes, decodeText, isBinary, keyPath, putKey, storedText } from './key_values.js';
 import { to } from '../place.js';
 import { read, request, stir, writeBlocked } from '../server.js';
 import { lockHolder } from '../sessions.js';
@@ -59,7 +59,7 @@ async function undoSave(key, previous, saved) {
 
 /** @param {Editor} editor */
 async function save({ key, entry, base, text, state }) {
-  const value = base.crlf ? text.replaceAll('\n', '\r\n') : text;
+  const value = storedText(base, text);
   const response = await putKey(key, value, { ...base, note: state.note });
   if (response.body === false) {
     state.reviewing = false; // The conflict banner appears when the new value has been read.
@@ -89,7 +89,7 @@ function deleteButton({ key, entry, blocked }) {
 function editView(editor) {
   const { key, entry, base, text, format, blocked, state } = editor;
   const flags = entry?.Flags ? ` · Flags: ${entry.Flags}` : '';
-  if (entry && decodeText(entry.Value) === null) {
+  if (entry && isBinary(entry.Value)) {
     const bytes = decodeBytes(entry.Value);
     const saveFile = () => download(key.slice(key.lastIndexOf('/') + 1), new Blob([bytes], { type: 'application/octet-stream' }));
     return html`<p class="none">Binary value: ${count(bytes.length, 'byte')}.${flags}</p>
@@ -107,7 +107,7 @@ function editView(editor) {
     ${syntaxWarning(problem, format)}
     <footer>
       ${formatSelector(format, (chosen) => (state.format = chosen))}
-      <span class="dim">${count(new TextEncoder().encode(text).length, 'byte')}${flags}</span><span class="push"></span>
+      <span class="dim">${count(new TextEncoder().encode(storedText(base, text)).length, 'byte')}${flags}</span><span class="push"></span>
       ${modified ? button('Discard changes', () => void drafts.delete(key)) : entry && deleteButton(editor)}
       ${button(html`Review and save… <kbd>Ctrl S</kbd>`, review, blocked || (!modified && !!entry), 'main')}
     </footer>`;
@@ -129,26 +129,28 @@ function reviewView(editor) {
 }
 
 /** @param {Editor} editor @param {number} position the position of the version in the history, which is newest first */
-function versionView({ key, stored, history, format, blocked, state }, position) {
+function versionView({ key, history, format, blocked, state }, position) {
   const version = history[position];
   const previous = history[position + 1];
   const close = () => void (state.selected = 0);
-  const revert = () => revertKeys(key, String(version.Index), { diff: changes(stored.text, baseText(version), format), done: close });
+  /** @param {string} current */
+  const diff = (current) => changes(shownText(current), shownText(version.Value), format);
+  const revert = () => revertKeys(key, String(version.Index), { diff, done: close });
   const gap = previous?.Purged ? 'was purged' : previous?.Withheld && 'needs write permission';
   const content = version.Purged
     ? html`<p class="none">Purged. The value of this version was erased and cannot be restored.</p>`
     : version.Withheld
       ? html`<p class="none">Earlier values need write permission on this key.</p>`
       : html`${gap && html`<p class="hint">The preceding version ${gap}, so all lines are shown as added.</p>`}
-        ${changes(baseText(previous), baseText(version), format)}`;
+        ${changes(shownText(previous?.Value), shownText(version.Value), format)}`;
   return html`<div class="compare">
     <p>${version.By && html`<b>${version.By}</b>, `}${full(ms(version.Time))}${version.Note && `: ${version.Note}`} ${versionLabels(version)}</p>
     ${content}
     <footer>${button('Close', close)}${position > 0 && version.Value !== null && button('Revert to this value…', revert, blocked, 'main')}</footer>
   </div>`;
 }
-/** Returns the text of a version with the line endings of the editor. @param {any} version @returns {string} */
-const baseText = (version) => (version?.Value ?? '').replace(/\r\n?/g, '\n');
+/** Makes carriage returns visible, so that a diff shows a change of line endings. @param {string | null | undefined} value */
+const shownText = (value) => (value ?? '').replaceAll('\r', '␍');
 
 /** Returns true if the server does not return the value that a version had. @param {any} version */
 const lacksValue = (version) => !!(version?.Purged || version?.Withheld);

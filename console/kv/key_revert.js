@@ -1,5 +1,6 @@
 /** The dialog that previews and then reverts a key or a folder to an earlier state, through x/kv-undo. */
 
+import { decodeBytes, keyPath } from './key_values.js';
 import { request, stir } from '../server.js';
 import { sign } from '../signs.js';
 import { ask, button, closeDialog, datacenterLine, dialog, firstItems, say } from '../talk.js';
@@ -33,10 +34,11 @@ function resultText({ Keys, Skipped }) {
  * Opens the dialog.
  * @param {string} key a key, or with `recurse` a prefix
  * @param {string} target an index, a time or an age
- * @param {{ recurse?: boolean, diff?: unknown, note?: string, done?: () => void }} options
+ * @param {{ recurse?: boolean, diff?: (current: string) => unknown, note?: string, done?: () => void }} options
+ * diff: renders the change from the key's current value
  */
 export function revertKeys(key, target, { recurse = false, diff, note, done }) {
-  const state = { plan: /** @type {any} */ (null), filtered: false, force: false, busy: false, progress: '', error: '' };
+  const state = { plan: /** @type {any} */ (null), diff: /** @type {unknown} */ (null), filtered: false, force: false, busy: false, progress: '', error: '' };
   /** @param {Record<string, string>} parameters */
   const send = async (parameters) => {
     const query = new URLSearchParams({ ...parameters, 'skip-blocked': '', ...(recurse && { recurse: '' }), ...(state.force && { force: '' }) });
@@ -47,7 +49,12 @@ export function revertKeys(key, target, { recurse = false, diff, note, done }) {
     return response.status === 200 ? response.body : null;
   };
   const preview = async () => {
-    state.plan = await send({ to: target, 'dry-run': '' });
+    const plan = await send({ to: target, 'dry-run': '' });
+    // The value is read after the plan, so the revert fails if it would replace a value that the diff does not show.
+    const current = plan && diff && (await request('GET', keyPath(key), undefined, { current: true }));
+    if (current?.error && current.status !== 404) state.error = current.error.Message;
+    else Object.assign(state, { plan, diff: current && diff?.(new TextDecoder('utf-8', { ignoreBOM: true }).decode(decodeBytes(current.body?.[0].Value))) });
+    draw();
   };
   /** @param {string} id */
   const showProgress = async (id) => {
@@ -81,10 +88,12 @@ export function revertKeys(key, target, { recurse = false, diff, note, done }) {
     const transactions = Steps > 1 ? `${amount(Steps)} transactions` : 'one transaction';
     const hasLocks = state.force || Skipped.some((/** @type {any} */ entry) => entry.Reason === 'locked');
     const deletesSplit = Keys.some((/** @type {any} */ entry) => entry.Act === 'delete' && /^routes\/[^/]+\/_split$/.test(entry.Key));
-    const changes = () => html`<h3>Changes to ${count(Keys.length, 'key')}</h3>${keyList(Keys, (entry) => entry.Act)}${diff}
+    const changes = () => html`<h3>Changes to ${count(Keys.length, 'key')}</h3>${keyList(Keys, (entry) => entry.Act)}${state.diff}
       <p class="hint">The changes are applied in ${transactions}. The revert stops if another client modifies one of the keys first.</p>`;
-    return html`<p>Target: <b>${ms(ToTime) ? full(ms(ToTime)) : `index ${To}`}</b></p>
-      ${Keys.length ? changes() : !Skipped.length && html`<p class="none">No keys have changed since that time.</p>`}
+    const lastChange = ms(ToTime) ? full(ms(ToTime)) : `index ${To}`;
+    const isIndex = /^\d+$/.test(target);
+    return html`<p>Target: <b>${isIndex ? lastChange : target}</b>${!isIndex && html` <span class="dim">(last change before it: ${lastChange})</span>`}</p>
+      ${Keys.length ? changes() : !Skipped.length && html`<p class="none">Nothing to revert: the keys are as they were at that time. Keys that were created and deleted since then need a later target.</p>`}
       ${deletesSplit && html`<p class="cause">${sign('warning', true)} This deletes a traffic split. All passing instances then receive requests, including those with 0%.</p>`}
       ${Skipped.length > 0 && html`<h3>${sign('warning', true)}Skipped: ${count(Skipped.length, 'key')}</h3>${keyList(Skipped, (entry) => SKIP_REASONS[entry.Reason] || entry.Reason)}`}
       ${state.filtered && html`<p class="hint">Keys that your token cannot read are not reverted.</p>`}

@@ -1,10 +1,12 @@
 /** Converts between stored values and the text of the editor, and writes keys. */
 
+import { compare } from '../diff.js';
 import { request } from '../server.js';
 
 /**
  * The stored version on which an edit is based. The index is 0 if the key does not exist. Flags above 2^53 are a string.
- * @typedef {{ text: string, index: number, flags: number | string, crlf: boolean }} Base
+ * A text area has only LF line endings, so `endings` has the stored ending of each line.
+ * @typedef {{ text: string, index: number, flags: number | string, endings: string[] }} Base
  */
 
 /** @param {string} key */
@@ -21,11 +23,32 @@ export function decodeText(base64) {
   }
 }
 
-/** A text area has only LF line endings, so `crlf` records that saving must convert them back. @param {any} entry @returns {Base} */
+/** Returns true if a value is not UTF-8, or has control characters other than white space. @param {string | null} base64 */
+export const isBinary = (base64) => /[^\P{Cc}\s]/u.test(decodeText(base64) ?? '\0');
+
+/** @param {any} entry @returns {Base} */
 export function baseOf(entry) {
   const text = (entry && decodeText(entry.Value)) || '';
-  const crlf = text.includes('\r\n') && !/[^\r]\n/.test(text);
-  return { text: text.replace(/\r\n?/g, '\n'), index: entry?.ModifyIndex || 0, flags: entry?.Flags || 0, crlf };
+  return { text: text.replace(/\r\n?/g, '\n'), index: entry?.ModifyIndex || 0, flags: entry?.Flags || 0, endings: text.match(/\r\n?|\n/g) || [] };
+}
+
+/**
+ * Returns the value to store for the editor's text. An unchanged line keeps its ending, and another line gets that of the
+ * stored line that it replaces or follows.
+ * @param {Base} base @param {string} text
+ */
+export function storedText({ text: before, endings }, text) {
+  let [ending = '\n'] = endings;
+  if (endings.every((other) => other === ending)) return text.replaceAll('\n', ending);
+  /** @type {string[]} */
+  const kept = [];
+  let line = 0;
+  for (const { op } of compare(before, text)) {
+    if (op !== '+') ending = endings[line++] ?? ending;
+    if (op !== '-') kept.push(ending);
+  }
+  line = 0;
+  return text.replace(/\n/g, () => kept[line++]);
 }
 
 /**

@@ -30,12 +30,13 @@ function folderTree(prefix, selected) {
   const entry = (key) => {
     const name = key.slice(prefix.length);
     if (!key.endsWith('/') || key === prefix) {
-      return html`<li><a data-row href=${to(['keys', key])} aria-current=${selected === key ? 'true' : null}>${name || '(folder key)'}</a></li>`;
+      return html`<li><a data-row href=${to(['keys', key], { value: key === prefix && '1' })} aria-current=${selected === key ? 'true' : null}>${name || '(folder key)'}</a></li>`;
     }
     const open = expanded.get(key) ?? selected.startsWith(key);
     const toggle = () => {
-      expanded.set(key, !open);
-      if (!open) go(['keys', key]);
+      const collapses = open && selected === key && !asked('value');
+      expanded.set(key, !collapses);
+      if (!collapses) go(['keys', key]);
     };
     return html`<li><button type="button" class="folder" data-row aria-expanded=${open} @click=${toggle}><svg viewBox="0 0 8 8"
       aria-hidden="true"><path d="M2 1l4 3-4 3z"></path></svg>${name}</button>${open && folderTree(key, selected)}</li>`;
@@ -77,38 +78,52 @@ function searchResults(text) {
 }
 
 /** @param {string} prefix */
+const folderEventsPath = (prefix) => `x/events?${new URLSearchParams({ type: 'key', key: prefix, limit: '20' })}`;
+/** @param {any} events a response of x/events */
+const latestDeletion = (events) => Array.isArray(events) && events.find((event) => event.Text.startsWith('deleted'));
+/** Opens the preview of the folder as it was just before a deletion. @param {string} prefix @param {any} deletion */
+const undoDeletion = (prefix, deletion) =>
+  revertKeys(prefix, String(deletion.Index - 1), { recurse: true, note: 'This restores the folder as it was just before the deletion.' });
+
+/** @param {string} prefix @param {number} total */
+async function deleteFolder(prefix, total) {
+  const { body: sessions } = await request('GET', `x/list/sessions?all&limit=1000&q=${encodeURIComponent(prefix)}`);
+  const locks = sessions?.Rows?.filter((/** @type {any} */ row) => row.Key?.startsWith(prefix)).length;
+  const lockWarning = locks ? `${count(locks, 'key is', 'keys are')} locked, and the sessions will lose their locks.` : sessions?.Access !== 'full' && 'Sessions lose their locks on these keys.';
+  const act = async () => {
+    const response = await request('DELETE', `${keyPath(prefix)}?recurse`);
+    const deletion = response.status === 200 && latestDeletion((await request('GET', folderEventsPath(prefix), undefined, { current: true })).body);
+    told(response, `Deleted all keys under ${prefix}.`, deletion ? () => undoDeletion(prefix, deletion) : undefined);
+    stir();
+  };
+  const text = html`All keys with the prefix <b>${prefix}</b> will be deleted, including keys created after this dialog opened. ${lockWarning}`;
+  confirmByName({ title: `Delete ${count(total, 'key')}`, text, name: prefix, verb: 'Delete all', act });
+}
+
+/** @param {string} prefix */
 function folderPane(prefix) {
-  const form = own(`folder ${prefix}`, () => ({ target: '-10m' }));
+  const form = own(`folder ${prefix}`, () => ({ target: '' }));
   const { data, error, filtered } = read(`${keyPath(prefix)}?keys`);
   const total = Array.isArray(data) ? data.length : 0;
-  const remove = () =>
-    confirmByName({
-      title: `Delete ${count(total, 'key')}`,
-      text: html`All keys with the prefix <b>${prefix}</b> will be deleted, including keys created after this dialog opened.`,
-      name: prefix,
-      verb: 'Delete all',
-      act: async () => {
-        const response = await request('DELETE', `${keyPath(prefix)}?recurse`);
-        told(response, `Deleted all keys under ${prefix}.`); // The folder stays open, because it offers the revert.
-        stir();
-      },
-    });
+  const deletion = latestDeletion(read(error?.Status === 404 && folderEventsPath(prefix)).data);
+  const blocked = writeBlocked('key', prefix);
   const loaded = data || error?.Status === 404;
   const summary = html`<p class="dim">${count(total, 'key')}</p>${(!total || filtered) && mayBeHidden('keys in this folder')}`;
   // A folder that the token cannot list is reported as not found, with the missing rule.
   const denial = error?.Needs && trouble({ ...error, Status: 403, Message: 'You lack permission to read this folder.' });
   return html`<h2>${prefix}</h2>${denial || (loaded ? summary : trouble(error))}
+    ${deletion && html`<div class="acts">${button('Restore the deleted keys…', () => undoDeletion(prefix, deletion), blocked, 'main')}</div>`}
     <div class="inline">
-      <label>Earlier time or age <input size="12" value=${form.target} @input=${typed((target) => (form.target = target))}></label>
-      ${button('Revert to this time…', () => revertKeys(prefix, form.target, { recurse: true }), writeBlocked('key', prefix))}
-      ${button('Delete all…', remove, writeBlocked('key', prefix, 'write-prefix') || !total)}
+      <label>Earlier time or age <input size="12" placeholder="14:03 or -10m" value=${form.target} @input=${typed((target) => (form.target = target))}></label>
+      ${button('Revert to this time…', () => revertKeys(prefix, form.target.trim(), { recurse: true }), blocked || (!form.target.trim() && 'Enter a time or an age'))}
+      ${button('Delete all…', () => deleteFolder(prefix, total), writeBlocked('key', prefix, 'write-prefix') || !total)}
     </div>`;
 }
 
 /** Returns the path of the blocking query that detects changes on this screen. */
 export function keysRead() {
   const name = place.args.join('/');
-  return !name || name.endsWith('/') ? `${keyPath(name)}?keys&separator=/` : keyPath(name);
+  return !name || (name.endsWith('/') && !asked('value')) ? `${keyPath(name)}?keys&separator=/` : keyPath(name);
 }
 
 export function keys() {
@@ -119,12 +134,12 @@ export function keys() {
   const pane = () => {
     if (creating) return createKeyForm(folder);
     if (!name) return html`<h2>Lock sessions</h2>${sessionTable()}`;
-    return name === folder ? folderPane(name) : keyEditor(name);
+    return name === folder && !asked('value') ? folderPane(name) : keyEditor(name);
   };
   return html`<div class="head with-acts key-head">
       <h1>Key/Value</h1>${button('Create key…', () => go(['keys', folder], { create: '1' }), createBlocked())}
     </div>
-    <div class="split tree ${creating || name !== folder ? 'open' : ''}">
+    <div class="split tree ${creating || name !== folder || asked('value') ? 'open' : ''}">
       <nav aria-label="Keys">
         <input type="search" class="filter" data-filter placeholder="Search by name or value" aria-label="Search keys by name or value"
           value=${text} @input=${typed((find) => set({ find }))}>

@@ -137,6 +137,7 @@ def test_policy_is_created_with_completion_edited_and_reverted(ui, browser):
     browser.run(f"{element('.code textarea')}.select()")
     browser.type("key_p")
     ui.wait_text("keys by prefix", ".hints")
+    browser.key("ArrowDown")
     browser.key("Enter")
     browser.type("app/")
     assert browser.run(f"{element('.code textarea')}.value") == rule

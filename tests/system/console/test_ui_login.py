@@ -62,7 +62,7 @@ def test_anonymous_token_that_reads_something_gets_the_console(ui, browser, rule
 
 
 @only_healthy
-def test_deleted_token_leads_to_the_login_and_the_draft_remains(ui, browser):
+def test_deleted_token_leads_to_the_login_and_discards_the_draft(ui, browser):
     token = ui.server.put("/v1/acl/token", MANAGEMENT)
     ui.log_in(token["SecretID"])
     ui.navigate("#/keys/app/mode")
@@ -74,7 +74,7 @@ def test_deleted_token_leads_to_the_login_and_the_draft_remains(ui, browser):
     ui.submit_token(token["SecretID"])
     ui.wait_text("its token was deleted or has expired")
     ui.submit_token(MANAGEMENT_TOKEN)
-    browser.wait(f"{element('textarea')}?.value === 'unsaved'")
+    browser.wait(f"{element('textarea')}?.value === ''")
     ui.assert_no_errors()
 
 

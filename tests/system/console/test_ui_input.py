@@ -1,0 +1,203 @@
+"""The console stores only what the user has typed or seen, in keys, policies and dialogs."""
+
+import json
+import time
+
+import pytest
+
+from tests.support.browser import element
+from tests.system.console.helpers import create_policy, create_token
+from tests.system.console.test_ui_keys import open_key, select_version, value_of
+
+pytestmark = [pytest.mark.release, pytest.mark.long]
+
+EDITOR = element("textarea")
+
+
+@pytest.fixture(scope="module")
+def mode():
+    return "healthy"
+
+
+def open_new_policy(ui, rules):
+    ui.log_in()
+    ui.navigate("#/access?tab=policies&create=1", "New policy")
+    ui.fill("[name=Name]", "team")
+    ui.fill("textarea", rules)
+
+
+def test_enter_and_tab_insert_no_rule(acl_ui, browser):
+    rule = 'key_prefix "team-a/" { policy = "write" }'
+    open_new_policy(acl_ui, rule)
+    for _ in range(2):
+        browser.key("Enter")
+        browser.wait_idle()
+    browser.type("key")
+    acl_ui.wait_text("keys by prefix", ".hints")
+    browser.key("Enter")
+    browser.wait_idle()
+    browser.key("Tab")
+    assert browser.run(f"{EDITOR}.value") == f"{rule}\n\nkey\n"
+    acl_ui.assert_no_errors()
+
+
+def test_double_click_creates_one_policy_and_an_unknown_rule_is_reported(acl_ui, browser):
+    open_new_policy(acl_ui, 'key_prefx "a/" { policy = "read" }')
+    acl_ui.wait_button("Create", "enabled", ".detail")
+    browser.run(f"((b) => {{ b.click(); b.click(); }})({element('.detail footer .main')})")
+    acl_ui.wait_notice('Created policy team. Warning: the unknown rule type "key_prefx"')
+    browser.wait_idle()
+    assert "already exists" not in browser.text(".notes")
+
+
+def test_save_keeps_the_ending_of_each_line(ui, browser):
+    values = (b"a=1\r\nb=2\r\nc=3\n", b"a\rb\r\nc\r\n", b"\na\r\nb\r\n", b"a=1\r\nb=2\r\n")
+    for number, value in enumerate(values):
+        ui.server.put(f"/v1/kv/lines-{number}", value)
+        open_key(ui, f"lines-{number}", value.decode().replace("\r\n", "\n").replace("\r", "\n"))
+        ui.wait_text(f"{len(value)} bytes")
+        browser.run(f"{EDITOR}.focus(); {EDITOR}.setSelectionRange(99, 99)")
+        browser.type("Z")
+        ui.click("Review and save")
+        ui.click("Save")
+        ui.wait_notice("Saved.")
+        assert value_of(ui.server, f"lines-{number}") == value + b"Z"
+    ui.server.put("/v1/kv/message", bytes.fromhex("0a03666f6f100d1800"))
+    ui.navigate("#/keys/message", "Binary value: 9 bytes.")
+
+
+def test_draft_is_not_shown_to_the_next_login(acl_ui, browser):
+    ui = acl_ui
+    token = create_token(ui.server, "global-management")
+    other = ui.server.create_token('key_prefix "" { policy = "write" }')
+    ui.log_in(token["SecretID"])
+    ui.navigate("#/keys?create=1", "New key")
+    ui.fill("[name=key]", "password")
+    ui.fill("textarea", "hunter2")
+    ui.server.delete(f"/v1/acl/token/{token['AccessorID']}")
+    ui.wait_text("Your token was deleted.")
+    ui.submit_token(other)
+    ui.wait_text("New key")
+    assert browser.run(f"{element('[name=key]')}.value + {EDITOR}.value") == ""
+
+
+def test_revert_shows_the_new_value_after_a_conflict(ui):
+    for value in ("first", "newer"):
+        ui.server.put("/v1/kv/mode", value)
+    open_key(ui, "mode", "newer")
+    select_version(ui, 2)
+    ui.open_dialog("Revert to this value")
+    ui.wait_text("newer", "dialog .gone")
+    ui.server.put("/v1/kv/mode", "newest")
+    ui.click("Revert", "dialog footer")
+    ui.click("Preview again", "dialog footer")
+    ui.wait_text("newest", "dialog .gone")
+    ui.click("Revert", "dialog footer")
+    ui.wait_notice("Restored 1 key.")
+    assert value_of(ui.server, "mode") == b"first"
+
+
+def test_session_with_a_line_break_in_its_name_is_invalidated(ui):
+    body = {"Name": "sh -c\nsleep  5 ", "NodeChecks": [], "LockDelay": "7s"}
+    session = ui.server.put("/v1/session/create", body)["ID"]
+    ui.server.put(f"/v1/kv/lock?acquire={session}")
+    for route in ("#/keys/lock", "#/keys"):
+        ui.load(route)
+        ui.open_dialog("Invalidate")
+        ui.wait_text("lock delay of 7s", "dialog")
+    ui.fill("dialog input", "sh -c sleep 5")
+    ui.click("Invalidate", "dialog footer")
+    ui.wait_notice("Session invalidated.")
+    assert ui.server.get("/v1/session/list") == []
+
+
+@pytest.mark.parametrize(("label", "within"), [("Undo", ".notes"), ("Restore the", ".pane")])
+def test_deleted_folder_is_restored_as_it_was(ui, label, within):
+    def contents():
+        return {entry["Key"]: entry["Value"] for entry in ui.server.get("/v1/kv/app/?recurse")}
+
+    session = ui.server.put("/v1/session/create", {"NodeChecks": []})["ID"]
+    ui.server.put("/v1/kv/app/web.json", "edited")
+    ui.server.put(f"/v1/kv/app/new-flag?acquire={session}", "on")
+    before = contents()
+    ui.load("#/keys/app/")
+    ui.wait_button("Revert to this time", "Enter a time or an age")
+    ui.open_dialog("Delete all")
+    ui.wait_text("1 key is locked", "dialog")
+    ui.fill("dialog input", "app/")
+    ui.click("Delete all", "dialog footer")
+    ui.click(label, within)
+    ui.click("Revert", "dialog footer")
+    ui.wait_notice("Restored 3 keys.")
+    assert contents() == before
+    ui.assert_no_errors()
+
+
+def test_folder_key_and_open_folder_are_selected(ui, browser):
+    ui.server.put("/v1/kv/app/", "of the folder")
+    ui.load("#/keys/app/web.json")
+    ui.click("app/", ".tree nav")
+    ui.wait_text("3 keys", ".pane")
+    ui.click("(folder key)", ".tree nav")
+    browser.wait(f"{EDITOR}?.value === 'of the folder'")
+
+
+def test_revert_names_the_typed_time(ui):
+    time.sleep(1.1)  # the target must follow the start of the history
+    ui.load("#/keys/app/")
+    ui.fill(".pane .inline input", "-1s")
+    ui.open_dialog("Revert", ".pane")
+    ui.wait_text("Target: -1s (last change before it:", "dialog")
+
+
+def test_invalid_ttl_and_oversized_value_are_explained(acl_ui, browser):
+    ui = acl_ui
+    ui.log_in()
+    ui.navigate("#/access")
+    ui.open_dialog("Create token")
+    ui.fill('[name="Expiration TTL"]', "soon")
+    ui.click("Create", "dialog footer")
+    ui.wait_text("“soon” is invalid", "dialog")
+    ui.fill('[name="Expiration TTL"]', "0.5d")
+    ui.click("Create", "dialog footer")
+    ui.click("Done", "dialog")
+    ui.wait_text("12 h", ".detail")
+    message = browser.run("""import('/ui/server.js')
+        .then((m) => m.request('PUT', 'kv/large', 'x'.repeat(600000)))
+        .then((response) => response.error.Message)""")
+    assert "too large" in message and "http" not in message
+
+
+def test_history_lists_created_tokens(acl_ui):
+    create_token(acl_ui.server, description="deploy job")
+    acl_ui.log_in()
+    acl_ui.navigate("#/history?kind=acl", "Created token deploy job")
+
+
+def test_member_with_only_keys_is_not_asked_for_more_rules(acl_ui, browser):
+    ui = acl_ui
+    create_policy(ui.server, "team", 'key_prefix "team/" { policy = "write" }')
+    ui.server.put("/v1/kv/team/a", "1")
+    ui.log_in(create_token(ui.server, "team")["SecretID"])
+    for route, text in (
+        ("#/", "You can read keys in Key/Value."),
+        ("#/history", "Created team/a"),
+        ("#/keys", "lacks session:read, so"),
+    ):
+        ui.navigate(route, text)
+        assert not browser.run(f"!!{element('main .trouble')}"), route
+
+
+def test_restore_dialog_shows_the_dry_run(acl_ui, browser, tmp_path):
+    ui, archive = acl_ui, tmp_path / "backup.tgz"
+    archive.write_bytes(ui.server.request("GET", "/v1/snapshot").body)
+    later = create_token(ui.server, description="created later")
+    ui.log_in()
+    ui.navigate("#/servers", "Restore snapshot")
+    browser.send("DOM.enable")
+    root = browser.send("DOM.getDocument")["root"]["nodeId"]
+    field = browser.send("DOM.querySelector", nodeId=root, selector="input[type=file]")["nodeId"]
+    browser.send("DOM.setFileInputFiles", files=[str(archive)], nodeId=field)
+    ui.wait_text("Tokens to remove: 1", "dialog")
+    ui.wait_text(f"created later ({later['AccessorID']})", "dialog")
+    assert later["AccessorID"] in json.dumps(ui.server.get("/v1/acl/tokens"))
