@@ -9,6 +9,8 @@ import { draw, html, own } from './view.js';
 
 /** @typedef {{ service: string, ids?: string[], node?: string, held?: boolean }} Aim without ids: the whole service */
 
+/** x/impact is only a preview, so it has no ?dry-run. @param {string} act @param {any} body */
+const requestPreview = (act, body) => request('PUT', act === 'impact' ? 'x/impact' : `x/${act}?dry-run`, body);
 /**
  * What the server says would happen.
  * @param {string} act @param {any} body @param {number} [round] a new value repeats the request
@@ -16,7 +18,7 @@ import { draw, html, own } from './view.js';
 export function rehearse(act, body, round = 0) {
   const me = own(`rehearse ${act} ${round} ${JSON.stringify(body)}`, () => {
     const it = { dry: /** @type {any} */ (null), error: '' };
-    void request('PUT', `x/${act}?dry-run`, body).then((a) => {
+    void requestPreview(act, body).then((a) => {
       it.dry = a.status === 200 ? { ...a.body, filtered: a.filtered } : null;
       it.error = a.error?.Message || '';
       draw();
@@ -34,7 +36,7 @@ const confirmedParts = ({ Changes, Warning, Periods = [], Services = [] }) =>
  * @param {Element} form @param {string} act @param {any} body @param {any} dry the preview on the screen @param {{ round: number }} me
  */
 export async function stillApplies(form, act, body, dry, me) {
-  const again = await request('PUT', `x/${act}?dry-run`, body);
+  const again = await requestPreview(act, body);
   if (!form.isConnected) return false; // The user has canceled.
   // A period that has ended in the meantime is refused with one of these statuses.
   if ([404, 409].includes(again.status) || (again.status === 200 && confirmedParts(again.body) !== confirmedParts(dry))) {
@@ -118,8 +120,8 @@ export const periodFields = (form) => html`<label class="field"><span>Reason</sp
 /** Explains why no period can be ended. @param {any} dry @param {string} [node] */
 function nothingToEnd(dry, node) {
   if (!dry.Periods.length) return html`<p class="bad">There is nothing to end: the maintenance is already over.</p>`;
-  const page = node ? html`<a href=${to(['node', node])} @click=${closeDialog}>the page of ${node}</a>` : 'the page of the node';
-  return html`<p class="bad">This maintenance belongs to the node. End it on ${page}.</p>`;
+  const link = node && html`<p><a class="button" href=${to(['node', node])} @click=${closeDialog}>Open ${node}</a></p>`;
+  return html`<p class="bad">This maintenance belongs to the node. End it on the page of the node.</p>${link}`;
 }
 /** @param {Aim} aim */
 function maintenance({ service, ids, node, held = false }) {
@@ -251,7 +253,7 @@ export function restoreInstances({ service, ids, node }, since) {
       <p>${all.length > 1 && 'Select the instances to restore. The latest deregistration is first. '}${
         all.length ? 'Restored checks are critical until they report a new result.' : 'No instances need to be restored.'}</p>
       <ul class="revert-keys">${shown.map(item)}</ul>${note}
-      ${all.length > 1 && button(`Select all ${all.length}`, () => (me.selected = new Set(all.map(instanceKey))), false, 'plain')}
+      ${all.length > 1 && button(`Select all ${all.length}`, () => (me.selected = new Set(all.map(instanceKey))))}
       ${dry.filtered && html`<p>Instances on nodes that your token cannot read are skipped.</p>`}
     </div>`;
     /** @param {Element} form */

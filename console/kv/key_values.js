@@ -23,8 +23,8 @@ export function decodeText(base64) {
   }
 }
 
-/** Returns true if a value is not UTF-8, or has control characters other than white space. @param {string | null} base64 */
-export const isBinary = (base64) => /[^\P{Cc}\s]/u.test(decodeText(base64) ?? '\0');
+/** Returns true if a value is not UTF-8, or has a NUL byte. @param {string | null} base64 */
+export const isBinary = (base64) => decodeText(base64)?.includes('\0') ?? true;
 
 /** @param {any} entry @returns {Base} */
 export function baseOf(entry) {

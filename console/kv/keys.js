@@ -112,9 +112,9 @@ function folderPane(prefix) {
   // A folder that the token cannot list is reported as not found, with the missing rule.
   const denial = error?.Needs && trouble({ ...error, Status: 403, Message: 'You lack permission to read this folder.' });
   return html`<h2>${prefix}</h2>${denial || (loaded ? summary : trouble(error))}
-    ${deletion && html`<div class="acts">${button('Restore the deleted keys…', () => undoDeletion(prefix, deletion), blocked, 'main')}</div>`}
+    ${deletion && html`<div class="acts below">${button('Restore the deleted keys…', () => undoDeletion(prefix, deletion), blocked, 'main')}</div>`}
     <div class="inline">
-      <label>Earlier time or age <input size="12" placeholder="14:03 or -10m" value=${form.target} @input=${typed((target) => (form.target = target))}></label>
+      <label>Earlier time or age <input size="12" placeholder="Such as -10m" value=${form.target} @input=${typed((target) => (form.target = target))}></label>
       ${button('Revert to this time…', () => revertKeys(prefix, form.target.trim(), { recurse: true }), blocked || (!form.target.trim() && 'Enter a time or an age'))}
       ${button('Delete all…', () => deleteFolder(prefix, total), writeBlocked('key', prefix, 'write-prefix') || !total)}
     </div>`;

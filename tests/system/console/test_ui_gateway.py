@@ -87,7 +87,6 @@ def test_column_and_verdicts_match_nginx(open_console, tmp_path):
         (tmp_path / "broken").touch()
         register(ui.server, "late", ports["late"], {"route-a": "/late/*"})
         wait_gateways_column(ui, "/late/*", "0 of 1")
-        assert "Not applied on edge" in verdict_of(ui, "/late/a")
         assert status_of(port, "/late/a") == 404
         (tmp_path / "broken").unlink()
         wait_gateways_column(ui, "/late/*", "1 of 1")

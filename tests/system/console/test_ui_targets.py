@@ -149,7 +149,7 @@ def test_end_is_disabled_if_it_would_end_nothing(ui, browser):
     ui.open_dialog("End maintenance", ".detail")
     ui.wait_text("This maintenance belongs to the node.", "dialog")
     assert browser.run(f"{element('dialog .main')}.disabled")
-    ui.click("the page of host-1", "dialog")
+    ui.click("Open host-1", "dialog")
     ui.wait_button("End maintenance", "enabled", ".head")
 
 
