@@ -7,7 +7,7 @@ import { keyPath } from './key_values.js';
 import { asked, go, place, set, to } from '../place.js';
 import { read, request, stir, writeBlocked } from '../server.js';
 import { sessionTable } from '../sessions.js';
-import { button, confirmByName, firstItems, mayBeHidden, moreNote, told, trouble, typed } from '../talk.js';
+import { button, confirmByName, firstItems, mayBeHidden, moreNote, submit, told, trouble, typed } from '../talk.js';
 import { count } from '../time.js';
 import { each, html, own } from '../view.js';
 
@@ -112,12 +112,12 @@ function folderPane(prefix) {
   // A folder that the token cannot list is reported as not found, with the missing rule.
   const denial = error?.Needs && trouble({ ...error, Status: 403, Message: 'You lack permission to read this folder.' });
   return html`<h2>${prefix}</h2>${denial || (loaded ? summary : trouble(error))}
-    ${deletion && html`<div class="acts below">${button('Restore the deleted keys…', () => undoDeletion(prefix, deletion), blocked, 'main')}</div>`}
-    <div class="inline">
-      <label>Earlier time or age <input size="12" placeholder="Such as -10m" value=${form.target} @input=${typed((target) => (form.target = target))}></label>
-      ${button('Revert to this time…', () => revertKeys(prefix, form.target.trim(), { recurse: true }), blocked || (!form.target.trim() && 'Enter a time or an age'))}
+    <form class="inline" @submit=${submit(() => revertKeys(prefix, form.target.trim(), { recurse: true }))}>
+      <label>Earlier time or age <input required size="12" placeholder="Such as -10m" value=${form.target} @input=${typed((target) => (form.target = target))}></label>
+      <button disabled=${!!blocked} data-tip=${blocked}>Revert to this time…</button>
       ${button('Delete all…', () => deleteFolder(prefix, total), writeBlocked('key', prefix, 'write-prefix') || !total)}
-    </div>`;
+    </form>
+    ${deletion && html`<div class="acts below">${button('Restore the deleted keys…', () => undoDeletion(prefix, deletion), blocked, 'main')}</div>`}`;
 }
 
 /** Returns the path of the blocking query that detects changes on this screen. */

@@ -121,7 +121,7 @@ def test_deleted_folder_is_restored_as_it_was(ui, label, within):
     ui.server.put(f"/v1/kv/app/new-flag?acquire={session}", "on")
     before = contents()
     ui.load("#/keys/app/")
-    ui.wait_button("Revert to this time", "Enter a time or an age")
+    ui.wait_element(".pane .inline input:invalid")  # no default time competes with the undo
     ui.open_dialog("Delete all")
     ui.wait_text("1 key is locked", "dialog")
     ui.fill("dialog input", "app/")
