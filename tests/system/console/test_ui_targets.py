@@ -196,3 +196,10 @@ def test_history_of_a_service_has_its_splits(ui, browser):
     ui.load("#/history?name=web")
     ui.wait_text("routes/web/_split", ".history-events")
     assert re.search(r"rollback.*of web registered", browser.text(".history-events"), re.S)
+
+
+def test_split_for_gateways_says_that_lookups_ignore_it(ui):
+    split = {"Splits": [{"Tag": "v1", "Weight": 100}], "Lookups": False}
+    ui.server.put("/v1/routes/split/web", split)
+    ui.load("#/service/web")
+    ui.wait_text("Consumers that use DNS, health queries or xDS ignore it", ".service-split")
