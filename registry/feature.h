@@ -21,17 +21,18 @@
 enum {
     FEATURE_FLOOR = 15, /* of the previous release; no server applies an entry below it */
 
-    FEATURE_REVOKED_TOKENS = 16,  /* a deleted token is not created again */
-    FEATURE_KEPT_HISTORY = 16,    /* a purge removes only its rows from the undo copies */
-    FEATURE_AGENT_RESYNC = 16,    /* the catalog API leaves no mark for a client agent */
-    FEATURE_AGENT_SECRETS = 16,   /* the catalog has the hash of each client agent's secret */
-    FEATURE_RELEASE_KEYS = 16,    /* the release of a gateway's hold has its own key */
-    FEATURE_SAVED_CHECKS = 16,    /* maintenance outlives its instance or node */
-    FEATURE_URL_ADDRESSES = 16,   /* a URL in an address identifies its host in the catalog */
-    FEATURE_OWNER_SILENCE = 16,   /* servers forward an owner's confirmation of a passing check */
-    FEATURE_ROUTE_ADMISSION = 16, /* guards cover `strip` and fallbacks, and admit instances */
-    FEATURE_ROUTE_CLAIMS = 16,    /* routes have claims, which outlive their instances */
-    FEATURE_LAST_RESORT = 16,     /* a critical check stores the kind of its failure */
+    FEATURE_REVOKED_TOKENS = 16,   /* a deleted token is not created again */
+    FEATURE_KEPT_HISTORY = 16,     /* a purge removes only its rows from the undo copies */
+    FEATURE_AGENT_RESYNC = 16,     /* the catalog API leaves no mark for a client agent */
+    FEATURE_AGENT_SECRETS = 16,    /* the catalog has the hash of each client agent's secret */
+    FEATURE_RELEASE_KEYS = 16,     /* the release of a gateway's hold has its own key */
+    FEATURE_SAVED_CHECKS = 16,     /* maintenance outlives its instance or node */
+    FEATURE_URL_ADDRESSES = 16,    /* a URL in an address identifies its host in the catalog */
+    FEATURE_OWNER_SILENCE = 16,    /* servers forward an owner's confirmation of a passing check */
+    FEATURE_ROUTE_ADMISSION = 16,  /* guards cover `strip` and fallbacks, and admit instances */
+    FEATURE_ROUTE_CLAIMS = 16,     /* routes have claims, which outlive their instances */
+    FEATURE_LAST_RESORT = 16,      /* a critical check stores the kind of its failure */
+    FEATURE_ENVOY_AGGREGATES = 16, /* all servers send Envoy the same standby clusters */
 
     FEATURE_VERSION = 16 /* of this program: the highest value above */
 };

@@ -22,8 +22,6 @@
 
 enum { STANDBY_CLUSTERS_MAX = 100 }; /* further ones would get no requests */
 
-enum { FEATURE_ENVOY_AGGREGATES = 16 }; /* a feature version (registry/feature.h) */
-
 enum cluster_role { CLUSTER_PLAIN, CLUSTER_STANDBY, CLUSTER_AGGREGATE };
 
 struct buf *envoy_cluster_name(const struct gateway_plan *plan, const struct planned_upstream *u)
