@@ -6,7 +6,7 @@ import { go, place, set, wish, wishes } from './place.js';
 import { atMoment, hasToken, request } from './server.js';
 import { jump, sign, STATES, WORDS } from './signs.js';
 import { ask, closeDialog, dialog, mayBeHidden, typed } from './talk.js';
-import { clock, DAY, iso, names, past, shortId } from './time.js';
+import { clock, iso, names, parseLocalTime, past, shortId } from './time.js';
 import { draw, html, own } from './view.js';
 
 /** Screens, with the key that follows G. @type {[string, string, string][]} */
@@ -47,12 +47,10 @@ function acts(all) {
   ];
   return [...screens, .../** @type {Hit[]} */ (more.filter(Boolean))];
 }
-/** "14:03" is the last time that it was so late. @param {string} text @returns {Hit[]} */
+/** Offers the state at a time such as "14:03". @param {string} text @returns {Hit[]} */
 function moments(text) {
-  const m = text.trim().match(/^(\d{1,2}):(\d\d)(?::(\d\d))?$/);
-  if (!m || +m[1] > 23 || +m[2] > 59) return [];
-  const t = new Date().setHours(+m[1], +m[2], +(m[3] || 0), 0);
-  const then = t > Date.now() ? t - DAY : t;
+  const then = parseLocalTime(text);
+  if (!then || then > Date.now()) return [];
   return [{ kind: 'time', name: `View the state at ${clock(then, Date.now())}`, run: () => set({ at: iso(then) }, true) }];
 }
 /** @param {any} h @returns {Hit} */

@@ -14,6 +14,20 @@ const parseTime = (text) => {
   const day = /^\d{4}-\d\d-(\d\d)/.exec(text);
   return day && new Date(day[0]).getUTCDate() !== +day[1] ? NaN : Date.parse(text);
 };
+const LOCAL_TIME = /^(today|yesterday|(\d{4})-(\d\d?)-(\d\d?))?(?:[ T]*([01]?\d|2[0-3]):([0-5]?\d)(?::([0-5]?\d(?:\.\d+)?))?)?$/i;
+/**
+ * Parses "14:03", "yesterday 14:03" or "2026-01-31 14:03" in the user's time zone, because the server would assume UTC.
+ * A time without a day is its most recent occurrence. Returns 0 for any other text.
+ * @param {string} text
+ */
+export function parseLocalTime(text) {
+  const [match, dayText, year, month, day, hours = 0, minutes = 0, seconds = 0] = LOCAL_TIME.exec(text.trim()) || [];
+  const date = year ? new Date(+year, +month - 1, +day) : new Date();
+  if (!match || (year && date.getMonth() !== +month - 1)) return 0;
+  const timeOnDate = () => date.setHours(+hours, +minutes, 0, Math.round(+seconds * SECOND));
+  if (dayText ? /yesterday/i.test(dayText) : timeOnDate() > Date.now()) date.setDate(date.getDate() - 1);
+  return timeOnDate();
+}
 /** The chosen moment in the past; 0 is now. */
 export const past = () => parseTime(asked('at')) || 0;
 /** What the page shows as the present. */

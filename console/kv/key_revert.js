@@ -4,7 +4,7 @@ import { decodeBytes, keyPath } from './key_values.js';
 import { request, stir } from '../server.js';
 import { sign } from '../signs.js';
 import { ask, button, closeDialog, datacenterLine, dialog, firstItems, say } from '../talk.js';
-import { amount, count, full, ms, SECOND } from '../time.js';
+import { amount, count, full, ms, parseLocalTime, SECOND } from '../time.js';
 import { draw, html } from '../view.js';
 
 const LISTED_KEYS_MAX = 20;
@@ -33,11 +33,12 @@ function resultText({ Keys, Skipped }) {
 /**
  * Opens the dialog.
  * @param {string} key a key, or with `recurse` a prefix
- * @param {string} target an index, a time or an age
+ * @param {string} target an index, an age, or a time, by default in the user's time zone
  * @param {{ recurse?: boolean, diff?: (current: string) => unknown, note?: string, done?: () => void }} options
  * diff: renders the change from the key's current value
  */
 export function revertKeys(key, target, { recurse = false, diff, note, done }) {
+  const localTime = parseLocalTime(target);
   const state = { plan: /** @type {any} */ (null), diff: /** @type {unknown} */ (null), filtered: false, force: false, busy: false, progress: '', error: '' };
   /** @param {Record<string, string>} parameters */
   const send = async (parameters) => {
@@ -49,7 +50,7 @@ export function revertKeys(key, target, { recurse = false, diff, note, done }) {
     return response.status === 200 ? response.body : null;
   };
   const preview = async () => {
-    const plan = await send({ to: target, 'dry-run': '' });
+    const plan = await send({ to: localTime ? new Date(localTime).toISOString() : target, 'dry-run': '' });
     // The value is read after the plan, so the revert fails if it would replace a value that the diff does not show.
     const current = plan && diff && (await request('GET', keyPath(key), undefined, { current: true }));
     if (current?.error && current.status !== 404) state.error = current.error.Message;
@@ -92,7 +93,7 @@ export function revertKeys(key, target, { recurse = false, diff, note, done }) {
       <p class="hint">The changes are applied in ${transactions}. The revert stops if another client modifies one of the keys first.</p>`;
     const lastChange = ms(ToTime) ? full(ms(ToTime)) : `index ${To}`;
     const isIndex = /^\d+$/.test(target);
-    return html`<p>Target: <b>${isIndex ? lastChange : target}</b>${!isIndex && html` <span class="dim">(last change before it: ${lastChange})</span>`}</p>
+    return html`<p>Target: <b>${isIndex ? lastChange : localTime ? full(localTime) : target}</b>${!isIndex && html` <span class="dim">(last change before it: ${lastChange})</span>`}</p>
       ${Keys.length ? changes() : !Skipped.length && html`<p class="none">Nothing to revert: the keys are as they were at that time. Keys that were created and deleted since then need a later target.</p>`}
       ${deletesSplit && html`<p class="cause">${sign('warning', true)} This deletes a traffic split. All passing instances then receive requests, including those with 0%.</p>`}
       ${Skipped.length > 0 && html`<h3>${sign('warning', true)}Skipped: ${count(Skipped.length, 'key')}</h3>${keyList(Skipped, (entry) => SKIP_REASONS[entry.Reason] || entry.Reason)}`}

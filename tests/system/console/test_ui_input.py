@@ -2,6 +2,7 @@
 
 import json
 import time
+from datetime import datetime, timedelta, timezone
 
 import pytest
 
@@ -201,3 +202,22 @@ def test_restore_dialog_shows_the_dry_run(acl_ui, browser, tmp_path):
     ui.wait_text("Tokens to remove: 1", "dialog")
     ui.wait_text(f"created later ({later['AccessorID']})", "dialog")
     assert later["AccessorID"] in json.dumps(ui.server.get("/v1/acl/tokens"))
+
+
+@pytest.mark.parametrize("layout", ["%H:%M:%S.%f", "%Y-%m-%d %H:%M:%S.%f"])
+def test_folder_revert_reads_a_time_in_the_browsers_zone(ui, browser, layout):
+    ui.server.put("/v1/kv/folder/a", "old")
+    browser.send("Emulation.setTimezoneOverride", timezoneId="Asia/Kolkata")
+    try:
+        ui.load("#/keys/folder/")
+        target = datetime.now(timezone(timedelta(hours=5, minutes=30)))
+        ui.fill(".pane .inline input", target.strftime(layout))
+        ui.server.put("/v1/kv/folder/a", "new")
+        ui.open_dialog("Revert", ".pane")
+        ui.wait_text("GMT+5:30", "dialog")
+        ui.click("Revert", "dialog footer")
+        ui.wait_notice("Restored 1 key.")
+    finally:
+        browser.send("Emulation.setTimezoneOverride", timezoneId="")
+    assert ui.server.request("GET", "/v1/kv/folder/a?raw").text == "old"
+    ui.assert_no_errors()
