@@ -4,7 +4,7 @@ import { instanceKey } from './instance_key.js';
 import { go, to } from './place.js';
 import { read, request, stir, writeBlocked } from './server.js';
 import { ask, button, cancel, closeDialog, confirms, datacenterLine, dialog, firstItems, lookupScope, say, submit, told, typed } from './talk.js';
-import { count, names, parseDuration, SECOND, untilText } from './time.js';
+import { count, names, parseDuration, SECOND, sentence, untilText } from './time.js';
 import { draw, html, own } from './view.js';
 
 /** @typedef {{ service: string, ids?: string[], node?: string, held?: boolean }} Aim without ids: the whole service */
@@ -66,20 +66,23 @@ function periodChoice(all, chosen, me) {
       html`<label><input type="radio" name="period" value=${value} checked=${chosen === value} @change=${typed((v) => (me.period = v))}> <span>${text}</span></label>`,
   )}</fieldset>`;
 }
-/** @param {any} dry @param {string} error @param {boolean} back */
-function preview(dry, error, back) {
+/** Warns that unhealthy instances can still be in use. @param {string} service */
+function lastResortLine(service) {
+  const { data } = read(`x/service/${encodeURIComponent(service)}`, { now: true });
+  return data?.LastResort && html`<p>${sentence(data.Why)}. <b>Unhealthy instances still receive requests</b>, until they are drained or deregistered.</p>`;
+}
+/** @param {string} service @param {any} dry @param {string} error @param {boolean} back */
+function preview(service, dry, error, back) {
   if (error) return html`<div class="preview risky"><p>${error}</p></div>`;
   if (!dry) return html`<div class="preview"></div>`;
-  if (dry.filtered) return preview(null, 'This action also changes instances that your token cannot read.', back);
+  if (dry.filtered) return preview(service, null, 'This action also changes instances that your token cannot read.', back);
   const readers = [...new Set(dry.Readers)];
   const left = dry.HealthyAfter;
   if (back) return html`<div class="preview"><p>Healthy instances: <b>${dry.HealthyNow} → ${left}</b></p>${periods(dry, 'Continues')}</div>`;
-  const healthy = dry.HealthyNow
-    ? html`Healthy instances: <b>${dry.HealthyNow} → ${left}</b>`
-    : `The service has no healthy instances${dry.Risky ? '' : ', so query results do not change'}.`;
+  const healthy = dry.HealthyNow ? html`Healthy instances: <b>${dry.HealthyNow} → ${left}</b>` : 'The service has no healthy instances.';
   const hurt = `${dry.Risky || !left ? 'Affected consumers' : 'Consumers that will use the remaining instances'}: ${names(readers.slice(0, 4), readers.length)}`;
   return html`<div class="preview ${dry.Risky ? 'risky' : ''}">
-    <p>${healthy}</p>
+    <p>${healthy}</p>${lastResortLine(service)}
     ${periods(dry, 'Existing maintenance continues')}
     ${readers.length > 0 ? html`<p>${hurt}.</p>` : left > 0 && !dry.Risky && html`<p>Clients will use the remaining instances.</p>`}
     ${lookupScope(dry.Lookups)}
@@ -157,7 +160,7 @@ function maintenance({ service, ids, node, held = false }) {
     `${verb} for ${what}`,
     html`<form @submit=${submit(send)}>
       ${datacenterLine()}${instanceLine({ service, ids, node })}${changedNotice(me)}${!held && periodFields(me)}
-      ${current.length > 1 && periodChoice(current, body.Period, me)}${preview(dry, error, held)}
+      ${current.length > 1 && periodChoice(current, body.Period, me)}${preview(service, dry, error, held)}
       ${risky && sureField(dry.Warning, service, me)}${hasNoEffect && nothingToEnd(dry, node)}
       <footer>
         ${cancel()}
@@ -192,7 +195,7 @@ function deregister({ service, ids, node }) {
     `Deregister ${what}`,
     html`<form @submit=${submit(send)}>
       ${datacenterLine()}${instanceLine({ service, ids, node })}<p>Deregistration removes instances from the catalog. The application keeps running and can register again.</p>
-      ${changedNotice(me)}${preview(dry, error, false)}
+      ${changedNotice(me)}${preview(service, dry, error, false)}
       ${must && sureField(why, service, me)}
       <footer>
         ${cancel()}
@@ -261,7 +264,7 @@ export function restoreInstances({ service, ids, node }, since) {
     return dialog(
       `Restore ${ids ? ids[0] : `instances of ${service}`}`,
       html`<form @submit=${submit(send)}>
-        ${datacenterLine()}${changedNotice(me)}${dry ? list() : preview(dry, error, false)}
+        ${datacenterLine()}${changedNotice(me)}${dry ? list() : preview(service, dry, error, false)}
         <footer>${cancel()}<button class="main" disabled=${!chosen.length}>Restore${chosen.length > 1 && ` ${chosen.length} instances`}</button></footer>
       </form>`,
     );
@@ -284,7 +287,7 @@ export function resumeMaintenance(aim, since) {
     return dialog(
       `Resume maintenance for ${what}`,
       html`<form @submit=${submit(send)}>
-        ${datacenterLine()}${instanceLine(aim)}${changedNotice(me)}${preview(dry, error, false)}
+        ${datacenterLine()}${instanceLine(aim)}${changedNotice(me)}${preview(service, dry, error, false)}
         ${dry?.Risky && sureField(dry.Warning, service, me)}
         ${dry?.Changes === 0 && html`<p class="bad">There is nothing to resume: the end time has passed, or the maintenance belonged to the node.</p>`}
         <footer>${cancel()}<button class="main" disabled=${!dry?.Changes || (dry.Risky && !confirms(me.sure, service))}>Resume maintenance</button></footer>

@@ -1,13 +1,13 @@
 /** The Explain screen: which instances a query returns, and which filter stage excludes each of the others. */
 
+import { instancePeriods } from './host_maintenance.js';
 import { instanceKey } from './instance_key.js';
-import { closeDetail, share } from './instances.js';
+import { closeDetail, readInstance, share } from './instances.js';
 import { asked, datacenter, here, place, serverUrl, set, to } from './place.js';
 import { read } from './server.js';
 import { sign } from './signs.js';
-import { describeSplit, splitOf } from './splits.js';
 import { outdatedSyncs } from './syncs.js';
-import { choose, copy, mayBeHidden, moreNote, oneLine, trouble } from './talk.js';
+import { choose, copy, facts, mayBeHidden, moreNote, oneLine, trouble } from './talk.js';
 import { amount, clock, shortId } from './time.js';
 import { each, html, own } from './view.js';
 
@@ -31,7 +31,7 @@ const stageRow = (x, chosen) => (/** @type {any} */ r) => {
   /** @param {any} _ @param {number} i */
   const cell = (_, i) => {
     if (i < r.Stage) {
-      const end = r.In && i === Stages.length - 1 && sign('passing', true);
+      const end = r.In && i === Stages.length - 1 && sign(r.Why ? 'warning' : 'passing', true);
       return html`<td class="number through"><span class="unseen">passed</span>${end}</td>`;
     }
     if (i > r.Stage) return html`<td></td>`;
@@ -39,7 +39,7 @@ const stageRow = (x, chosen) => (/** @type {any} */ r) => {
   };
   const on = r === chosen;
   const id = instanceKey(r);
-  const more = r.In ? 'included' : `${exclusionLabel(x, r)}: ${r.Why}`;
+  const more = [r.In ? 'included' : exclusionLabel(x, r), r.Why].filter(Boolean).join(': ');
   /** @param {MouseEvent} e */
   const pick = (e) => void (/** @type {Element} */ (e.target).closest('a') || set({ i: id }));
   return html`<tr class="${on ? 'on' : ''} ${r.In ? 'in' : ''}" @click=${pick}>
@@ -61,11 +61,15 @@ function stages(x) {
 }
 /** @param {any} x @param {any} r @param {string} name */
 function detail(x, r, name) {
-  const why = html`<p>Excluded${r.Since && ` since ${clock(r.Since)}`}: <b>${exclusionLabel(x, r)}</b></p>
-    <pre class="output critical" tabindex="0" aria-label="Reason">${r.Why}</pre>
-    ${r.Fix && html`<h3>Suggested fix</h3><p>${r.Fix}</p>`}${r.Command && html`<pre>${copy(r.Command)}</pre>`}`;
+  const result = r.In
+    ? html`Included in the response with the address <b>${r.Address}</b>.`
+    : html`Excluded${r.Since && ` since ${clock(r.Since)}`}: <b>${exclusionLabel(x, r)}</b>${r.By && ` (by ${r.By})`}`;
+  const row = r.State === 'maintenance' && readInstance({ service: name, node: r.Node }, r.ID).row;
   return html`<header><h2>${r.ID}</h2>${closeDetail()}</header>
-    ${r.In ? html`<p>Included in the response with the address <b>${r.Address}</b>.</p>` : why}
+    <p>${result}</p>
+    ${r.Why && html`<pre class="output ${r.In ? 'warning' : 'critical'}" tabindex="0" aria-label="Reason">${r.Why}</pre>`}
+    ${row && facts([['Maintenance', instancePeriods(row)]])}
+    ${r.Fix && html`<h3>Suggested fix</h3><p>${r.Fix}</p>`}${r.Command && html`<pre>${copy(r.Command)}</pre>`}
     <div class="acts"><a class="button" href=${to(['service', name], { i: instanceKey(r) })}>View health checks</a></div>`;
 }
 
@@ -107,7 +111,6 @@ export function explain() {
   const list = x.Instances || [];
   const id = asked('i');
   const chosen = id ? list.find((/** @type {any} */ r) => instanceKey(r) === id) : list.find((/** @type {any} */ r) => !r.In) || list[0];
-  const split = splitOf(name);
   const tags = [...new Set([...(x.Tags || []), tag])].filter(Boolean);
   const all = /** @type {[string, string][]} */ ([['', 'without a tag filter'], ...tags.map((t) => [t, `for the tag ${t}`])]);
   return html`<div class="head">
@@ -115,9 +118,7 @@ export function explain() {
       <h1 class="question">${choose('Query type', as, QUERY_TYPES, (v) => set({ as: v }))} ${choose('Tag filter', tag, all, (v) => set({ tag: v }))} returns <b class=${x.In ? '' : 'bad'}>${share(x.In, x.Total)}</b>.</h1>
       <p class="lead">${x.Ask && copy(x.Ask)}</p>
       ${x.Tags?.length >= TAGS_MAX && html`<p class="lead">The menu has the first ${TAGS_MAX} tags. For another tag, set <code>tag</code> in the URL.</p>`}
-      ${x.ZoneNote && html`<p class="lead">${x.ZoneNote}</p>`}
-      ${x.RouteNote && html`<p class="lead">${x.RouteNote}</p>`}
-      ${split && html`<p class="lead">The traffic split (${describeSplit(split.Splits)}) applies ${!split.Lookups && 'only '}to gateway routes without <code>subset=</code>${split.Lookups && ', and to DNS and health queries without a tag'}.</p>`}
+      ${x.Note && html`<p class="lead">${x.Note}</p>`}
       ${outdatedSyncs(x.OutdatedSyncs)}
     </div>
     <div class="split ${id ? 'open' : ''}">

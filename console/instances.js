@@ -96,7 +96,7 @@ function registration(row) {
 }
 
 /** Reads the instance with an ID. @param {{ service?: string, node?: string }} selection @param {string} id */
-function readInstance(selection, id) {
+export function readInstance(selection, id) {
   const terms = id.split(/\s+/).filter((term) => term[0] !== '-'); // A leading "-" would negate the term.
   /** @param {number} limit */
   const search = (limit) => {

@@ -10,6 +10,9 @@ import { count, names } from './time.js';
 import { html } from './view.js';
 
 const ISSUES_MAX = 10;
+/** The verdict searches this many routes of one service for its gateways. */
+const SERVICE_ROUTES_MAX = 1000;
+const FAILURE_RESPONSE = 'Gateways return 503 (502 in nginx).';
 
 /** "POST https://shop.example/v1/payments", as people paste it. @param {string} text */
 function parse(text) {
@@ -25,23 +28,44 @@ const pattern = (r) => html`<span class="path">${r.Hosts?.length > 0 && html`<sp
   .map((part, i) => (i % 2 ? html`<i>${part}</i>` : part))}</span>`;
 /** @param {any} r @param {any[]} all */
 const without = (r, all) => all.filter((g) => !(r.Gateways || []).includes(g.Name)).map((g) => g.Name);
+/** @param {string[]} late the gateways that lack the route */
+const appliedText = (late) => (late.length ? `Not applied on ${names(late.slice(0, 8), late.length)}` : 'Applied on all gateways');
 /** @param {any} r @param {any[]} all */
 function spread(r, all) {
   if (!all.length) return html`<span class="dim">–</span>`;
   const late = without(r, all);
   const states = '1'.repeat(late.length) + '0'.repeat(all.length - late.length);
-  const tip = late.length ? `Not applied on ${names(late.slice(0, 8), late.length)}` : 'Applied on all gateways';
-  return html`<span class="has" data-tip=${tip}>${strip(states, 40)} ${of(all.length - late.length, all.length)}</span>`;
+  return html`<span class="has" data-tip=${appliedText(late)}>${strip(states, 40)} ${of(all.length - late.length, all.length)}</span>`;
 }
 /** @param {any} r */
 const owner = (r) => html`<a href=${to(['service', r.Service])}>${r.Service}</a>`;
+
+/** @returns {{ Service: string, Where: string, Error: string }[]} */
+function routeErrors() {
+  const { data } = read('routes/errors');
+  return Array.isArray(data) ? data : [];
+}
+/** Returns the reason why a route waits for the claim of another service, or undefined. @param {any} route */
+const waitingReason = (route) => routeErrors().find((e) => e.Service === route.Service && e.Where === `waiting route ${route.ID}`)?.Error;
+/** Returns the label of a route that waits or is disabled. @param {any} route */
+export function unservedLabel(route) {
+  const reason = (route.Enabled === false || route.Closed) && waitingReason(route);
+  if (reason) return html` <b class="bad" data-tip=${reason}>waiting</b>`;
+  return route.Enabled === false && !route.Closed && html` <span class="dim">disabled</span>`;
+}
 
 /** Describes the instances of a route to which a split applies. @param {import('./splits.js').Split} split @param {number} serving */
 function splitVerdict(split, serving) {
   if (!split.Splits.length) return html`<b class="bad">The traffic split is invalid, so gateways keep their last configuration.</b>`;
   const requested = `the traffic split (${describeSplit(split.Splits)})`;
-  if (!serving) return html`<b class="bad">No healthy instance has a share of ${requested}, so gateways return 503.</b>`;
+  if (!serving) return html`<b class="bad">No healthy instance has a share of ${requested}. ${FAILURE_RESPONSE}</b>`;
   return `With ${requested}, ${count(serving, 'instance receives', 'instances receive')} requests.`;
+}
+/** Says which gateways have applied a route. Only x/list/routes has that information. @param {any} route @param {any[]} all */
+function gatewayVerdict(route, all) {
+  const { data } = read(all.length > 0 && `x/list/routes?service=${encodeURIComponent(route.Service)}&limit=${SERVICE_ROUTES_MAX}`);
+  const row = data?.Rows?.find((/** @type {any} */ candidate) => candidate.ID === route.ID);
+  return row && `${appliedText(without(row, all))}.`;
 }
 /** @param {ReturnType<typeof parse>} u @param {any} m @param {any[]} all */
 function verdict(u, m, all) {
@@ -49,26 +73,26 @@ function verdict(u, m, all) {
   const asks = html`<b>${u.method} ${u.host}${u.path}</b>`;
   if (!r) {
     return html`<div class="verdict"><p>${sign('warning')} No route matches ${asks}. Gateways return 404. ${m.Reason}</p>${(m.Nearly || []).map(
-      (/** @type {any} */ n) => html`<p class="dim">${pattern(n)} of ${owner(n)} does not match: ${n.Because}.</p>`,
+      (/** @type {any} */ n) => html`<p class="dim">${pattern(n)} of ${owner(n)} does not match: ${waitingReason(n) || n.Because}.</p>`,
     )}${mayBeHidden('some routes')}</div>`;
   }
   if (r.Closed) {
-    return html`<div class="verdict"><p>${sign('critical')} Gateways deny ${asks}. The route ${pattern(r)} of ${owner(r)} is closed, because its restriction cannot be applied.</p></div>`;
+    return html`<div class="verdict"><p>${sign('critical')} Gateways deny ${asks}. The route ${pattern(r)} of ${owner(r)} is closed${
+      waitingReason(r) ? `: ${waitingReason(r)}` : ', because its restriction cannot be applied'}.</p>
+      <p class="dim">${gatewayVerdict(r, all)}</p></div>`;
   }
-  const able = m.Reason ? m.Instances?.length : (r.Healthy ?? m.Instances?.length);
+  const able = m.Instances.length;
   const healthy = able
     ? m.Reason
       ? `${m.Reason} ${count(able, 'instance receives', 'instances receive')} requests.`
       : `${count(able, 'healthy instance receives', 'healthy instances receive')} requests.`
-    : html`<b class="bad">${m.Reason ? `${m.Reason} Gateways return 503.` : `The ${r.Subset ? `subset ${r.Subset}` : 'service'} has no healthy instances, so gateways return 503.`}</b>`;
+    : html`<b class="bad">${m.Reason || `The ${r.Subset ? `subset ${r.Subset}` : 'service'} has no healthy instances.`} ${FAILURE_RESPONSE}</b>`;
   const split = !r.Subset && !m.Reason && splitOf(r.Service);
-  const late = r.Gateways ? without(r, all) : [];
   const login = r.Auth && r.Auth !== 'none' && `The route requires authentication${r.Scopes?.length ? ` (scopes: ${r.Scopes.join(', ')})` : ''}. `;
-  const has = late.length ? `Not applied on ${names(late.slice(0, 8), late.length)}.` : r.Gateways && all.length > 0 && 'Applied on all gateways.';
   const next = m.Next?.[0];
   return html`<div class="verdict">
     <p>${sign(!able ? 'critical' : m.Reason ? 'warning' : 'passing')} ${asks} is sent to ${owner(r)} by the route ${pattern(r)}. ${split ? splitVerdict(split, able) : healthy}</p>
-    <p class="dim">${login}${has}${next && html` Next match: ${pattern(next)} of ${owner(next)}.`}</p>
+    <p class="dim">${login}${gatewayVerdict(r, all)}${next && html` Next match: ${pattern(next)} of ${owner(next)}.`}</p>
   </div>`;
 }
 /** @param {any[]} all */
@@ -86,12 +110,11 @@ function which(all) {
 /** What is wrong with routes, each in a sentence. @param {any[]} all */
 function issues(all) {
   const conflicts = read('routes/conflicts').data;
-  const errors = read('routes/errors').data;
   /** @param {any} c */
   const conflict = (c) => html`${pattern(c.Serves)} is published by ${owner(c.Serves)} and by ${owner(c.Hidden[0])}. <b>${c.Serves.Service}</b> receives all requests because of its name. Remove one of the routes, or pin the other.`;
   const lines = [
     ...(Array.isArray(conflicts) ? conflicts.filter((c) => c.Serves && !c.Reason && c.Hidden?.length) : []).map(conflict),
-    ...(Array.isArray(errors) ? errors : []).map((e) => html`${e.Where || `${e.Service} ${e.ID || ''}`} cannot be used: ${e.Error}`),
+    ...routeErrors().map((e) => html`${e.Service && html`${owner(e)}: `}${e.Where} cannot be used: ${e.Error}`),
     ...all.filter((g) => g.Error).map((g) => html`Gateway <b>${g.Name}</b> (configuration ${age(g.Synced)} old) ${g.Error}`),
   ];
   const { shown, note } = firstItems('route issues', lines, ISSUES_MAX, 'problem');
@@ -119,7 +142,7 @@ export function routes() {
       {
         sort: 'Path',
         title: 'Path',
-        cell: (r) => html`${pattern(r)}${r.Enabled === false && !r.Closed && html` <span class="dim">disabled</span>`}${r.Conflict && html` ${sign('warning')}`}`,
+        cell: (r) => html`${pattern(r)}${unservedLabel(r)}${r.Conflict && html` ${sign('warning')}`}`,
         more: (r) => `${(r.Methods || []).join(' ')} ${r.Service}`,
       },
       { sort: 'Service', title: 'Service', width: 'w-group', hide: 's', cell: (r) => html`${sign(r.State)} ${owner(r)}` },

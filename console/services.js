@@ -3,7 +3,7 @@
 import { acts } from './acts.js';
 import { instanceBrowser, share, tagList } from './instances.js';
 import { asked, place, set, to } from './place.js';
-import { routePath } from './routes.js';
+import { routePath, unservedLabel } from './routes.js';
 import { read } from './server.js';
 import { age, of, sign, STATES, strip } from './signs.js';
 import { serviceSplit, splitButton } from './splits.js';
@@ -97,7 +97,7 @@ const related = (name) => html`<div class="related">
       {
         sort: 'Path',
         title: 'Path',
-        cell: (r) => html`<a href=${to(['routes'], { q: r.Path })}>${routePath(r)}</a> <span class="dim">${(r.Methods || []).join(' ') || 'any method'}</span>`,
+        cell: (r) => html`<a href=${to(['routes'], { q: r.Path })}>${routePath(r)}</a>${unservedLabel(r)} <span class="dim">${(r.Methods || []).join(' ') || 'any method'}</span>`,
       },
       { title: 'Gateways', width: 'w-number', number: true, cell: (r) => amount(r.Gateways?.length) },
     ],

@@ -189,6 +189,7 @@ static void put_stages(const struct explain *x,
     const bool gateway = x->interface == EXPLAIN_GATEWAY;
     const char *tag =
         x->tag.len > 0 ? handler_printf(x->r, "tag %.*s", SLICE_ARGS(x->tag)) : "any tag";
+    const char *checks = x->last_resort.group > HEALTH_WARNING ? "last resort" : "checks passing";
     const struct {
         const char *name, *failure;
         bool applies;
@@ -196,7 +197,7 @@ static void put_stages(const struct explain *x,
         [STAGE_REGISTERED] = {"registered", "", true},
         [STAGE_ALIVE] = {"node alive", "node unreachable", true},
         [STAGE_MAINTENANCE] = {"not in maintenance", "in maintenance", true},
-        [STAGE_CHECKS] = {"checks passing", "check failing", true},
+        [STAGE_CHECKS] = {checks, "check failing", true},
         [STAGE_TAG] = {tag, "tag missing", true},
         [STAGE_ACL] = {"allowed by ACLs", "denied by ACLs", !gateway || x->acl != NULL},
         [STAGE_ADDRESS] = {"valid address", "no valid address", x->interface != EXPLAIN_HTTP},

@@ -41,8 +41,8 @@ def verdict_of(ui, path):
 def predicted_statuses(verdict):
     if "No route matches" in verdict:
         return [404]
-    if "503" in verdict:
-        return [502, 503]  # nginx returns 502 for a route without a usable instance
+    if "502 in nginx" in verdict:
+        return [502]
     return [status for name, status in STATUSES.items() if f"is sent to {name} " in verdict]
 
 
@@ -88,7 +88,9 @@ def test_column_and_verdicts_match_nginx(open_console, tmp_path):
         register(ui.server, "late", ports["late"], {"route-a": "/late/*"})
         wait_gateways_column(ui, "/late/*", "0 of 1")
         assert status_of(port, "/late/a") == 404
+        assert "Not applied on edge" in verdict_of(ui, "/late/a")
         (tmp_path / "broken").unlink()
         wait_gateways_column(ui, "/late/*", "1 of 1")
+        ui.wait_text("Applied on all gateways.", ".verdict")
         until("the new route", lambda: status_of(port, "/late/a") == STATUSES["late"])
     ui.assert_no_errors()

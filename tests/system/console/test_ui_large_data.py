@@ -119,7 +119,7 @@ def test_links_keep_special_characters(shared_ui, browser, name):
         follow(".list td:first-child")  # selects the instance, and keeps the screen
         wait_instance()
     ui.open_dialog("Deregister", ".detail")
-    ui.wait_text("query results do not change", "dialog")
+    ui.wait_text("The service has no healthy instances.", "dialog")
     browser.key("Escape")
     ui.click("Explain", ".detail")
     ui.click("View health checks")

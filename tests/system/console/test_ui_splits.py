@@ -177,7 +177,7 @@ def test_split_for_lookups_needs_no_route_and_keeps_its_option(ui, browser):
     until("the undo", lambda: stored(ui.server))
     assert ui.server.get(PATH)["Lookups"]
     ui.navigate("#/explain/Shop?as=dns", "the split gives the tag canary 0%")
-    ui.wait_text("and to DNS and health queries without a tag")
+    ui.wait_text(ui.server.get("/v1/x/explain?service=Shop&as=dns")["Note"])
     ui.assert_no_errors()
 
 
