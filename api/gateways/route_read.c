@@ -274,6 +274,28 @@ static bool put_instances(struct api_req *r,
     return any;
 }
 
+/* Writes the instances of another datacenter that @route uses. Returns true if there are any. */
+static bool put_fallback(struct api_req *r, struct json *j, const struct reg_route *route)
+{
+    struct buf *list = api_buf(r);
+    const unsigned n = route_fallback_list(r, route->service, route->subset, route->port, list);
+    const struct route_backend *backends = (const void *)list->p;
+    struct route_split split = {.n_groups = 0};
+    bool any = false;
+    if (split_applies_to(route)) {
+        (void)route_split_find(r->reader, route->service, &split); /* else it bars none */
+    }
+    for (unsigned i = 0; i < n && buf_ok(list); i++) {
+        const struct route_backend *b = &backends[i];
+        if (!route_split_bars(&split, b->tags)) {
+            json_emit(j, "{ID:?,Node:?,Address:?,Port:?}", J(b->id), J(b->node), J(b->address),
+                      J(b->port));
+            any = true;
+        }
+    }
+    return any;
+}
+
 /* Writes the splits that put_instances() applies. */
 static void put_splits(struct api_req *r,
                        struct json *j,
@@ -388,6 +410,25 @@ static void describe_rejected_route(struct api_req *r, struct slice path, struct
     (void)reg_read_as(r->reader, caller);
 }
 
+/* Writes the instances of a route that has no passing one, and explains them in @reason. */
+static void put_substitutes(struct api_req *r,
+                            struct json *j,
+                            const struct route_table *t,
+                            unsigned position,
+                            struct buf *reason)
+{
+    const struct reg_route *route = &t->routes[position];
+    struct last_resort last_resort;
+    route_last_resort(r, route->service, route, &last_resort);
+    if (last_resort.group != HEALTH_PASSING && put_instances(r, j, t, position, true)) {
+        buf_add_str(reason, "No instance passes, so gateways use the last resort.");
+    } else if (put_fallback(r, j, route)) {
+        buf_add_str(reason, "No local instance passes, so gateways use the datacenter fallback.");
+    } else if (t->peers[position] == 0) {
+        (void)route_describe_empty(r, route, reason); /* else it is omitted */
+    }
+}
+
 void routes_match_render(struct api_req *r, struct buf *out)
 {
     struct route_query q;
@@ -410,21 +451,13 @@ void routes_match_render(struct api_req *r, struct buf *out)
         put_splits(r, &j, t, rule->origin);
     }
     json_emit(&j, "Instances:[");
-    struct last_resort last_resort = {.group = HEALTH_PASSING};
-    if (is_served && !put_instances(r, &j, t, rule->origin, false)) {
-        route_last_resort(r, rule->route->service, rule->route, &last_resort);
-    }
-    const bool is_last_resort =
-        last_resort.group != HEALTH_PASSING && put_instances(r, &j, t, rule->origin, true);
-    json_arr_end(&j);
     struct buf *reason = api_buf(r);
     if (rule == NULL) {
         describe_rejected_route(r, q.path, reason);
-    } else if (is_last_resort) {
-        buf_add_str(reason, "No instance passes, so gateways use the last resort.");
-    } else if (is_served && t->peers[rule->origin] == 0) {
-        (void)route_describe_empty(r, &t->routes[rule->origin], reason); /* else it is omitted */
+    } else if (is_served && !put_instances(r, &j, t, rule->origin, false)) {
+        put_substitutes(r, &j, t, rule->origin, reason);
     }
+    json_arr_end(&j);
     json_put_optional_str(&j, "Reason", buf_slice(reason));
     json_obj_end(&j);
     out->failed = out->failed || t == NULL || route_query_is_spent(&q);

@@ -50,6 +50,9 @@ def test_gateways_follow_the_first_datacenter_with_a_healthy_instance(server):
     for name in FORMATS:
         assert listed(local, name) == ["10.2.0.1"], name
     assert listed(local, "prometheus-sd") == ["10.1.0.1"]
+    match = local.get("/v1/routes/match?path=/web/x")
+    assert [each["Address"] for each in match["Instances"]] == ["10.2.0.1"]
+    assert "datacenter fallback" in match["Reason"]
     assert len(local.get("/v1/routes")) == 1
     discovery = local.request("GET", "/v1/routes/render/nginx?endpoints=discovery")
     assert "fallback" in discovery.headers["X-Route-Lossy"]
