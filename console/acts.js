@@ -3,7 +3,7 @@
 import { instanceKey } from './instance_key.js';
 import { go, to } from './place.js';
 import { read, request, stir, writeBlocked } from './server.js';
-import { ask, button, cancel, closeDialog, confirms, datacenterLine, dialog, firstItems, lookupScope, say, submit, told, typed } from './talk.js';
+import { ask, button, cancel, closeDialog, confirmationText, confirms, datacenterLine, dialog, firstItems, lookupScope, say, submit, told, typed } from './talk.js';
 import { count, names, parseDuration, SECOND, sentence, untilText } from './time.js';
 import { draw, html, own } from './view.js';
 
@@ -28,8 +28,8 @@ export function rehearse(act, body, round = 0) {
   return me;
 }
 /** Returns the parts of a preview that the user has confirmed. Health changes too often to be one of them. @param {any} dry */
-const confirmedParts = ({ Changes, Warning, Periods = [], Services = [] }) =>
-  JSON.stringify([Changes, Warning, Periods, Services.map((/** @type {any} */ service) => service.Warning).filter(Boolean)]);
+const confirmedParts = ({ Changes, Warning, Instances, Periods = [], Services = [] }) =>
+  JSON.stringify([Changes, Warning, Array.isArray(Instances) && Instances.map(instanceKey), Periods, Services.map((/** @type {any} */ service) => service.Warning).filter(Boolean)]);
 /**
  * Repeats the preview just before an action. Returns true and closes the dialog if the action can proceed. If another
  * client has changed its effect, the dialog stays open with its inputs, and shows the new preview.
@@ -90,7 +90,7 @@ function preview(service, dry, error, back) {
 }
 /** @param {string} why @param {string} service @param {{ sure: string }} me */
 export const sureField = (why, service, me) => html`<label class="field">
-  <span>${why} Type <b>${service}</b> to confirm</span>
+  <span>${why} Type <b>${confirmationText(service)}</b> to confirm</span>
   <input spellcheck="false" autocomplete="off" value=${me.sure} @input=${typed((v) => (me.sure = v))}>
 </label>`;
 
@@ -222,16 +222,18 @@ async function restoreChosen(body, chosen, all) {
     idsByNode.set(node, [...(idsByNode.get(node) ?? []), ID]);
   }
   const restored = [];
+  let hasFailed = false;
   for (const [Node, IDs] of idsByNode) {
     const response = await request('PUT', 'x/deregister', { ...body, IDs, Node });
-    if (response.status !== 200) told(response, '');
+    if (response.status !== 200) hasFailed = !told(response, '');
     restored.push(...(response.body?.Restored ?? []));
   }
-  say(restored.length ? `Restored ${names(restored.slice(0, 3), restored.length)}.` : 'No instance was restored.');
+  if (restored.length) say(`Restored ${names(restored.slice(0, 3), restored.length)}.`);
+  else if (!hasFailed) say('No instance was restored.'); // A failed request may have been applied.
   stir();
 }
 /**
- * Opens the dialog that restores deregistered instances. Of several instances, none is selected at first, because some may
+ * Opens the dialog that restores deregistered instances. Without `ids`, none is selected at first, because some may
  * have been retired on purpose.
  * @param {Aim} aim @param {string} since the index or time after which deregistrations are listed
  */
@@ -242,18 +244,19 @@ export function restoreInstances({ service, ids, node }, since) {
     const { dry, error } = rehearse('deregister', body, me.round);
     /** @type {any[]} */
     const all = dry?.Instances ?? [];
-    const chosen = all.filter((instance) => all.length === 1 || me.selected.has(instanceKey(instance)));
+    const hasChoice = all.length > (ids ? 1 : 0);
+    const chosen = all.filter((instance) => !hasChoice || me.selected.has(instanceKey(instance)));
     /** @param {any} instance */
     const item = (instance) => {
       const key = instanceKey(instance);
       const label = html`<span>${instance.ID} <span class="dim">on ${instance.Node}</span></span>`;
-      if (all.length === 1) return html`<li>${label}</li>`;
+      if (!hasChoice) return html`<li>${label}</li>`;
       return html`<li><label class="check"><input type="checkbox" checked=${me.selected.has(key)}
         @change=${() => void (me.selected.delete(key) || me.selected.add(key))}>${label}</label></li>`;
     };
     const { shown, note } = firstItems('restored', all, 20, 'instance');
     const list = () => html`<div class="preview">
-      <p>${all.length > 1 && 'Select the instances to restore. The latest deregistration is first. '}${
+      <p>${hasChoice && 'Select the instances to restore. The latest deregistration is first. '}${
         all.length ? 'Restored checks are critical until they report a new result.' : 'No instances need to be restored.'}</p>
       <ul class="revert-keys">${shown.map(item)}</ul>${note}
       ${all.length > 1 && button(`Select all ${all.length}`, () => (me.selected = new Set(all.map(instanceKey))))}

@@ -86,8 +86,9 @@ function endDialog(target, shown) {
   );
 }
 
-/** Returns the reason why the host has nothing to drain, or false. @param {string} address */
-function lacksClusterOwned(address) {
+/** Returns the reason why the host cannot be drained, or false. @param {string} address */
+function drainBlocked(address) {
+  if (!/^[\d.]+$|:/.test(address)) return 'Only a host with an IP address can be put into maintenance. Select its instances instead.';
   const { data } = read(`x/list/instances?address=${encodeURIComponent(address)}&limit=1000`);
   return !!data && !data.Rows.some((/** @type {any} */ row) => row.Host) && 'No cluster-owned instance has this address. Use the page of the node.';
 }
@@ -97,7 +98,7 @@ export function hostMaintenance(target) {
   const { kind, name } = target;
   const period = ownPeriod(read(!past() && periodsPath(target)).data);
   // A host has a second way to be authorized, which only the server can check.
-  const blocked = kind === 'node' ? writeBlocked('node', name) : clusterBlocked() || (!period && lacksClusterOwned(name));
+  const blocked = kind === 'node' ? writeBlocked('node', name) : clusterBlocked() || (!period && drainBlocked(name));
   return {
     status: period && html`<p class="lead">${sign('maintenance', true)} In maintenance: ${describe(period)}</p>`,
     action: html`<div class="acts">${button(period ? 'End maintenance…' : 'Maintenance…', () => ask(() => (period ? endDialog(target, period) : startDialog(target))), blocked)}</div>`,

@@ -148,15 +148,25 @@ function instanceDetail(scope, name, id) {
 }
 
 /**
- * Renders the table and, beside it, the instance that the URL selects, or else the instance that was first when the page opened.
+ * Returns the key of the instance that was first when the page opened or the filter changed. It stays while the instance exists.
+ * @param {Scope} scope @param {string} name @param {import('./table.js').Table} instances
+ */
+function defaultSelection(scope, name, instances) {
+  const pin = own(`first instance ${scope} ${name} ${asked('q')}`, () => ({ key: '' }));
+  const first = firstRow(instances);
+  pin.key ||= first ? instances.key(first) : '';
+  const pinned = pin.key && readSelected(scope, name, pin.key);
+  if (pinned && pinned.data && !pinned.row) pin.key = first && instances.key(first) !== pin.key ? instances.key(first) : '';
+  return pin.key;
+}
+
+/**
+ * Renders the table and, beside it, the instance that the URL selects, or else the default selection.
  * @param {Scope} scope @param {string} name @param {unknown} [below] content below the table
  */
 export function instanceBrowser(scope, name, below) {
   const instances = instanceTable(scope, name);
-  const first = firstRow(instances);
-  const initial = own(`first instance ${scope} ${name}`, () => ({ key: '' }));
-  initial.key ||= first ? instances.key(first) : '';
-  const chosen = asked('i') || initial.key;
+  const chosen = asked('i') || defaultSelection(scope, name, instances);
   return html`<div class="split ${asked('i') ? 'open' : ''}">
     <div>${table({ ...instances, chosen })}${below}</div>
     <aside class="detail">${chosen && [{ ...instanceDetail(scope, name, chosen), key: chosen }]}</aside>

@@ -56,7 +56,7 @@ function moments(text) {
 /** @param {any} h @returns {Hit} */
 function found(h) {
   const [screen, thing = '', more = ''] = h.Go || [];
-  const query = { route: { q: more }, policy: { policy: more } }[/** @type {string} */ (h.Kind)] || { i: h.Node && instanceKey({ Node: h.Node, ID: more }) };
+  const query = { route: { q: more }, policy: { policy: more } }[/** @type {string} */ (h.Kind)] || { i: h.Node ? instanceKey({ Node: h.Node, ID: more }) : more };
   return { kind: h.Kind, name: h.Name, detail: h.Detail, state: h.State, run: () => go([screen, thing], query) };
 }
 

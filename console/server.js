@@ -220,7 +220,7 @@ const withoutRange = (path) => path.replace(/([?&])(from|to)=[^&]*/g, '$1');
  * still: do not reload after changes. now: ignore the selected point in history. exact: show no other variant, except for
  * another time. alone: show no other variant at all. remote: status 500 is a result, as it reports an unreachable datacenter.
  * body: send a POST, or `method`, that needs no leader. The path must then identify the body.
- * @returns {{ data?: any, error?: Trouble, filtered?: boolean, headers?: Headers }}
+ * @returns {{ data?: any, error?: Trouble, filtered?: boolean, headers?: Headers, url?: string }}
  */
 export function read(path, { still, now, exact, alone, remote, body, method = body ? 'POST' : 'GET' } = {}) {
   followDatacenter();

@@ -5,7 +5,7 @@ import { migrationSection } from './migration.js';
 import { datacenter } from './place.js';
 import { cluster, datacenterFailure, leaderMissing, link, permissionMissing, request, stir, writeBlocked } from './server.js';
 import { age } from './signs.js';
-import { ask, button, cancel, closeDialog, confirmByName, copy, dialog, download, say, submit, told, trouble, typed } from './talk.js';
+import { ask, button, cancel, closeDialog, confirmByName, copy, dialog, dialogGuard, download, say, submit, told, trouble, typed } from './talk.js';
 import { amount, count, iso } from './time.js';
 import { upgradeSection } from './upgrade.js';
 import { each, html, own } from './view.js';
@@ -101,11 +101,17 @@ function plannedChanges(report) {
 /** @param {File} file */
 async function restore(file) {
   say(`Verifying ${file.name}…`);
+  const mayOpen = dialogGuard();
   const dryRun = await request('PUT', 'snapshot/dry-run', file);
+  if (!mayOpen()) {
+    say(`${file.name} was not restored, because you opened another dialog or datacenter. Select the file again.`);
+    return;
+  }
   confirmByName({
     title: 'Restore a snapshot',
     text: html`The keys, ACLs and prepared queries are replaced with the contents of <b>${file.name}</b> (${amount(Math.ceil(file.size / 1024))} KiB).
-      Registered instances, sessions and held locks are unchanged.
+      Their later changes are lost. Registered instances, sessions and held locks are unchanged.
+      Instances that only the snapshot has can return as critical, and its sessions return with their locks.
       <div class="preview">${dryRun.status === 200 ? plannedChanges(dryRun.body) : `The preview failed: ${dryRun.error?.Message}`}</div>`,
     name: 'restore',
     verb: 'Restore',

@@ -37,8 +37,12 @@ function pageUrl({ url, id = '', terms = String }, page) {
   q.set('limit', String(PAGE));
   return `${url}${url.includes('?') ? '&' : '?'}${q}`;
 }
-/** The first row, once it is known. @param {Table} t */
-export const firstRow = (t) => read(pageUrl(t, 0)).data?.Rows?.[0];
+/** Returns the first row, once the response for the current filter has arrived. @param {Table} t */
+export function firstRow(t) {
+  const filterOf = (url = '') => new URLSearchParams(url.split('?')[1]).get('q');
+  const { data, url } = read(pageUrl(t, 0));
+  return filterOf(url) === filterOf(pageUrl(t, 0)) ? data?.Rows?.[0] : undefined;
+}
 
 /** Column titles that sort: first the useful way round, then the other, then as the server ranks. @param {Column[]} columns @param {string} [id] */
 export function heads(columns, id = '') {

@@ -20,6 +20,11 @@ export function ask(f) {
   drawNow();
 }
 export const closeDialog = () => ask(null);
+/** Returns a function to call after an await. It returns true if the datacenter is the same and no other dialog is open. */
+export function dialogGuard() {
+  const selected = datacenter();
+  return () => selected === datacenter() && !open;
+}
 export function dialogs() {
   if (openedIn !== datacenter()) open = null;
   return open ? open() : null;
@@ -76,8 +81,10 @@ export function datacenterLine(replicated = false) {
 
 /** Returns a name as a user can type it: without line breaks, control characters and surplus spaces. @param {string} name */
 const typable = (name) => name.replace(/[\s\p{Cc}\p{Cf}]+/gu, ' ').trim();
+/** Returns the text that confirms an action on a name, which may be blank. @param {string} name */
+export const confirmationText = (name) => typable(name) || 'yes';
 /** Returns true if the user has typed a name as it is shown. @param {string} text @param {string} name */
-export const confirms = (text, name) => typable(text) === typable(name);
+export const confirms = (text, name) => typable(text) === confirmationText(name);
 
 /**
  * Asks before something that cannot be taken back: @name has to be typed.
@@ -95,7 +102,7 @@ export const confirmByName = ({ title, text, name, verb, act, replicated }) =>
       html`<form @submit=${submit(done)}>
         ${datacenterLine(replicated)}<p>${text}</p>
         <label class="field">
-          <span>Type <b>${typable(name)}</b> to confirm</span>
+          <span>Type <b>${confirmationText(name)}</b> to confirm</span>
           <input autofocus spellcheck="false" autocomplete="off" value=${me.typed} @input=${typed((v) => (me.typed = v))}>
         </label>
         <footer>

@@ -11,6 +11,7 @@
 #include "api/history/handlers.h"
 #include "base/date.h"
 #include "base/text/moment.h"
+#include "registry/catalog/shared_id.h"
 
 enum {
     LIMIT_DEFAULT = 40,
@@ -93,6 +94,13 @@ void events_find(struct api_req *r, struct api_resource *res)
     res->is_long = true;
 }
 
+/* Returns true if @wanted is the ID @stored, with or without its address suffix. */
+static bool instance_matches(struct slice wanted, struct slice stored)
+{
+    return slice_eq(wanted, stored) ||
+           slice_eq(wanted, shared_id_plain(stored, shared_id_parse(stored).address));
+}
+
 /* Sets the author and the note of @e, and adds it to the list if it matches the query. */
 static void add_event(struct event_scan *scan, struct event *e, const struct reg_author *by)
 {
@@ -120,7 +128,7 @@ static void add_event(struct event_scan *scan, struct event *e, const struct reg
     }
     /* The ID of an instance can pass from one service to another. */
     if ((query->service.len == 0 || slice_ieq(query->service, e->service)) &&
-        (query->instance.len == 0 || slice_eq(query->instance, e->instance)) &&
+        (query->instance.len == 0 || instance_matches(query->instance, e->instance)) &&
         (query->types & 1U << e->type) != 0 && e->ms >= query->from_ms &&
         (query->to_ms == 0 || e->ms <= query->to_ms) &&
         (author_matches(e->author, query->by) || author_matches(by->accessor, query->by))) {
@@ -285,7 +293,7 @@ void events_render(struct api_req *r, struct buf *out)
         out->failed = true;
         return;
     }
-    if (query->service.len + query->key.len == 0) {
+    if (query->service.len + query->instance.len + query->key.len == 0) {
         scan.has_cluster_event =
             reg_cluster_event_next(r->reader, &scan.cluster_position, &scan.cluster_event);
         if (query->node.len == 0 && r->acl != NULL && author_tokens_are_visible(r)) {

@@ -78,7 +78,7 @@ async function hints(text, at, requested) {
  * @param {{ readonly: boolean, errorLine: number }} options
  */
 export function rulesField(label, text, change, { readonly, errorLine }) {
-  const me = own(`rules ${label}`, () => ({ hints: /** @type {Hint[]} */ ([]), on: -1, x: 0, y: 0, asked: 0 }));
+  const me = own(`rules ${label}`, () => ({ hints: /** @type {Hint[]} */ ([]), on: -1, caret: 0, x: 0, y: 0, asked: 0 }));
   /** @param {HTMLTextAreaElement} field */
   const look = async (field, requested = false) => {
     const asked = ++me.asked;
@@ -88,12 +88,20 @@ export function rulesField(label, text, change, { readonly, errorLine }) {
     const lines = field.value.slice(0, at).split('\n');
     me.hints = document.activeElement === field ? found : [];
     me.on = -1;
+    me.caret = at;
     me.x = Math.min(40, lines[lines.length - 1].length);
     me.y = lines.length * LINE_HEIGHT_PX + 10 - field.scrollTop;
     draw();
   };
+  /** Discards the suggestions if the caret has left their place, and then returns true. @param {HTMLTextAreaElement} field */
+  const discardIfMoved = (field) => {
+    const hasMoved = me.hints.length > 0 && (field.selectionStart !== me.caret || field.selectionEnd !== me.caret);
+    if (hasMoved) me.hints = [];
+    return hasMoved;
+  };
   /** @param {HTMLTextAreaElement} field @param {Hint} h */
   const take = (field, h) => {
+    if (discardIfMoved(field)) return;
     field.setRangeText(h.insert, h.from, field.selectionStart, 'end');
     field.setSelectionRange(h.from + h.caret, h.from + h.caret);
     change(field.value);
@@ -105,6 +113,7 @@ export function rulesField(label, text, change, { readonly, errorLine }) {
   const key = (e) => {
     const field = /** @type {HTMLTextAreaElement} */ (e.currentTarget);
     if (e.key === ' ' && e.ctrlKey && !readonly) void look(field, true);
+    if (discardIfMoved(field)) return true;
     const n = me.hints.length;
     const act = {
       ArrowDown: () => (me.on = (me.on + 1) % n),

@@ -4,7 +4,7 @@ import { checkSyntax, codeEditor, formatSelector, syntaxWarning } from '../code.
 import { changes, tally } from '../diff.js';
 import { createDrafts } from '../drafts.js';
 import { revertKeys } from './key_revert.js';
-import { baseOf, decodeBytes, decodeText, isBinary, keyPath, putKey, storedText } from './key_values.js';
+import { baseOf, decodeBytes, decodeText, hasMixedEndings, isBinary, keyPath, putKey, storedText } from './key_values.js';
 import { to } from '../place.js';
 import { read, request, stir, writeBlocked } from '../server.js';
 import { lockHolder } from '../sessions.js';
@@ -57,6 +57,13 @@ async function undoSave(key, previous, saved) {
   } else await restore(key, previous, current.ModifyIndex);
 }
 
+/** Returns the value that saving would store. The result is cached between drawings. @param {Editor} editor */
+function valueToStore({ key, base, text }) {
+  const cache = own(`value to store ${key} ${base.index}`, () => ({ text, value: storedText(base, text) }));
+  if (cache.text !== text) Object.assign(cache, { text, value: storedText(base, text) });
+  return cache.value;
+}
+
 /** @param {Editor} editor */
 async function save({ key, entry, base, text, state }) {
   const value = storedText(base, text);
@@ -107,7 +114,7 @@ function editView(editor) {
     ${syntaxWarning(problem, format)}
     <footer>
       ${formatSelector(format, (chosen) => (state.format = chosen))}
-      <span class="dim">${count(new TextEncoder().encode(storedText(base, text)).length, 'byte')}${flags}</span><span class="push"></span>
+      <span class="dim">${count(new TextEncoder().encode(valueToStore(editor)).length, 'byte')}${flags}</span><span class="push"></span>
       ${modified ? button('Discard changes', () => void drafts.delete(key)) : entry && deleteButton(editor)}
       ${button(html`Review and save… <kbd>Ctrl S</kbd>`, review, blocked || (!modified && !!entry), 'main')}
     </footer>`;
@@ -117,8 +124,9 @@ function editView(editor) {
 function reviewView(editor) {
   const { base, text, format, blocked, conflict, state } = editor;
   const problem = checkSyntax(text, format);
+  const [before, after] = hasMixedEndings(base) ? [storedText(base, base.text), valueToStore(editor)].map(shownText) : [base.text, text];
   return html`<div class="compare">
-    ${changes(base.text, text, format)}${syntaxWarning(problem, format)}
+    ${changes(before, after, format)}${syntaxWarning(problem, format)}
     <label class="field"><span>Note</span><input value=${state.note} use=${(/** @type {HTMLElement} */ field) => field.focus()}
       @input=${typed((note) => (state.note = note))} placeholder="Optional; stored in the history of the key"></label>
     <footer>

@@ -32,20 +32,31 @@ export function baseOf(entry) {
   return { text: text.replace(/\r\n?/g, '\n'), index: entry?.ModifyIndex || 0, flags: entry?.Flags || 0, endings: text.match(/\r\n?|\n/g) || [] };
 }
 
+/** @param {Base} base */
+export const hasMixedEndings = ({ endings }) => endings.some((ending) => ending !== endings[0]);
+
 /**
  * Returns the value to store for the editor's text. An unchanged line keeps its ending, and another line gets that of the
  * stored line that it replaces or follows.
  * @param {Base} base @param {string} text
  */
-export function storedText({ text: before, endings }, text) {
-  let [ending = '\n'] = endings;
-  if (endings.every((other) => other === ending)) return text.replaceAll('\n', ending);
+export function storedText(base, text) {
+  let [ending = '\n'] = base.endings;
+  if (!hasMixedEndings(base)) return text.replaceAll('\n', ending);
   /** @type {string[]} */
   const kept = [];
+  /** The endings of the removed lines by their text. A large comparison reports unchanged lines as removed and added. @type {Map<string, string[]>} */
+  const removed = new Map();
   let line = 0;
-  for (const { op } of compare(before, text)) {
-    if (op !== '+') ending = endings[line++] ?? ending;
+  let replaced = 0; // The next removed line that an added line replaces.
+  for (const { op, text: content } of compare(base.text, text)) {
+    if (op === '+') {
+      const inPlace = replaced < line ? base.endings[replaced++] : undefined;
+      ending = removed.get(content)?.shift() ?? inPlace ?? ending;
+    } else ending = base.endings[line++] ?? ending;
+    if (op === ' ') replaced = line;
     if (op !== '-') kept.push(ending);
+    else if (!removed.get(content)?.push(ending)) removed.set(content, [ending]);
   }
   line = 0;
   return text.replace(/\n/g, () => kept[line++]);

@@ -4,10 +4,10 @@ import { createBlocked, createKeyForm } from './key_create.js';
 import { keyEditor } from './key_editor.js';
 import { revertKeys } from './key_revert.js';
 import { keyPath } from './key_values.js';
-import { asked, go, place, set, to } from '../place.js';
+import { asked, datacenter, go, place, set, to } from '../place.js';
 import { read, request, stir, writeBlocked } from '../server.js';
 import { sessionTable } from '../sessions.js';
-import { button, confirmByName, firstItems, mayBeHidden, moreNote, submit, told, trouble, typed } from '../talk.js';
+import { button, confirmByName, dialogGuard, firstItems, mayBeHidden, moreNote, say, submit, told, trouble, typed } from '../talk.js';
 import { count } from '../time.js';
 import { each, html, own } from '../view.js';
 
@@ -77,27 +77,44 @@ function searchResults(text) {
     ${isCut && note}${trouble(last.error)}${last.filtered && mayBeHidden('some keys')}`;
 }
 
+/** The latest deletion of a folder on this page, until it is undone. @type {{ dc: string, prefix: string, index: number } | null} */
+let ownDeletion = null;
 /** @param {string} prefix */
 const folderEventsPath = (prefix) => `x/events?${new URLSearchParams({ type: 'key', key: prefix, limit: '20' })}`;
-/** @param {any} events a response of x/events */
-const latestDeletion = (events) => Array.isArray(events) && events.find((event) => event.Text.startsWith('deleted'));
-/** Opens the preview of the folder as it was just before a deletion. @param {string} prefix @param {any} deletion */
-const undoDeletion = (prefix, deletion) =>
-  revertKeys(prefix, String(deletion.Index - 1), { recurse: true, note: 'This restores the folder as it was just before the deletion.' });
+/** Returns the indexes of the deletions, newest first. @param {any} events a response of x/events @returns {number[]} */
+const deletionIndexes = (events) => (Array.isArray(events) ? events : []).filter((event) => event.Text.startsWith('deleted')).map((event) => event.Index);
+/** Opens the preview of the folder as it was just before a deletion. @param {string} prefix @param {number} index */
+function undoDeletion(prefix, index) {
+  const note = 'This restores the folder as it was just before the deletion, and so also reverts later changes.';
+  revertKeys(prefix, String(index - 1), { recurse: true, note, done: () => void (ownDeletion = null) });
+}
+
+/** Deletes a folder. The response has no index, so the deletion is the first one that the history has gained. @param {string} prefix */
+async function deleteKeys(prefix) {
+  const dc = datacenter();
+  const readEvents = async () => (await request('GET', folderEventsPath(prefix), undefined, { current: true })).body;
+  const before = await readEvents();
+  if (dc !== datacenter()) {
+    say(`${prefix} was not deleted, because you opened another datacenter.`);
+    return;
+  }
+  const response = await request('DELETE', `${keyPath(prefix)}?recurse`);
+  const after = response.status === 200 && Array.isArray(before) && dc === datacenter() && (await readEvents());
+  const index = deletionIndexes(after).filter((other) => other > (before[0]?.Index ?? 0)).at(-1);
+  if (index) ownDeletion = { dc, prefix, index };
+  told(response, `Deleted all keys under ${prefix}.`, index && dc === datacenter() ? () => undoDeletion(prefix, index) : undefined);
+  stir();
+}
 
 /** @param {string} prefix @param {number} total */
 async function deleteFolder(prefix, total) {
+  const mayOpen = dialogGuard();
   const { body: sessions } = await request('GET', `x/list/sessions?all&limit=1000&q=${encodeURIComponent(prefix)}`);
+  if (!mayOpen()) return;
   const locks = sessions?.Rows?.filter((/** @type {any} */ row) => row.Key?.startsWith(prefix)).length;
   const lockWarning = locks ? `${count(locks, 'key is', 'keys are')} locked, and the sessions will lose their locks.` : sessions?.Access !== 'full' && 'Sessions lose their locks on these keys.';
-  const act = async () => {
-    const response = await request('DELETE', `${keyPath(prefix)}?recurse`);
-    const deletion = response.status === 200 && latestDeletion((await request('GET', folderEventsPath(prefix), undefined, { current: true })).body);
-    told(response, `Deleted all keys under ${prefix}.`, deletion ? () => undoDeletion(prefix, deletion) : undefined);
-    stir();
-  };
   const text = html`All keys with the prefix <b>${prefix}</b> will be deleted, including keys created after this dialog opened. ${lockWarning}`;
-  confirmByName({ title: `Delete ${count(total, 'key')}`, text, name: prefix, verb: 'Delete all', act });
+  confirmByName({ title: `Delete ${count(total, 'key')}`, text, name: prefix, verb: 'Delete all', act: () => deleteKeys(prefix) });
 }
 
 /** @param {string} prefix */
@@ -105,7 +122,8 @@ function folderPane(prefix) {
   const form = own(`folder ${prefix}`, () => ({ target: '' }));
   const { data, error, filtered } = read(`${keyPath(prefix)}?keys`);
   const total = Array.isArray(data) ? data.length : 0;
-  const deletion = latestDeletion(read(error?.Status === 404 && folderEventsPath(prefix)).data);
+  const remembered = ownDeletion?.prefix === prefix && ownDeletion.dc === datacenter() && ownDeletion.index;
+  const deletion = remembered || deletionIndexes(read(error?.Status === 404 && folderEventsPath(prefix)).data)[0];
   const blocked = writeBlocked('key', prefix);
   const loaded = data || error?.Status === 404;
   const summary = html`<p class="dim">${count(total, 'key')}</p>${(!total || filtered) && mayBeHidden('keys in this folder')}`;

@@ -1,6 +1,6 @@
 /* ACL objects have no stamps, so T_VERSIONS holds all their changes. The iterator scans the
  * versions of each kind and keeps the newest. Whenever its array is full, it drops the older half.
- */
+ * Token creations have a limit of their own, so that they cannot displace other changes. */
 #include "registry/history/acl_changelog.h"
 
 #include "base/clock.h"
@@ -22,6 +22,14 @@ static void keep_newest(struct reg_acl_changelog *log)
 {
     qsort(log->versions, log->count, sizeof *log->versions, compare_acl_versions);
     log->count = MIN(log->count, REG_ACL_CHANGELOG_MAX);
+}
+
+static void add_version(struct reg_acl_changelog *log, const struct mvcc_entry *v)
+{
+    log->versions[log->count++] = (struct acl_version){v->number, v->row.key};
+    if (log->count == 2 * REG_ACL_CHANGELOG_MAX) {
+        keep_newest(log);
+    }
 }
 
 static bool read_object(struct tx *tx, struct slice key, uint64_t number, struct reg_acl *out)
@@ -48,6 +56,7 @@ void reg_acl_changelog(struct reg_reader *rd, struct reg_acl_changelog *log)
 {
     const uint64_t floor = history_floor(rd->tx).from_index;
     const void *mark = tx_mvcc_mark(rd->tx);
+    struct reg_acl_changelog creations = {.count = 0};
     log->rd = rd;
     log->count = log->next = 0;
     for (int kind = REG_ACL_BINDING; floor != 0 && kind >= REG_ACL_TOKEN; kind--) {
@@ -58,15 +67,17 @@ void reg_acl_changelog(struct reg_reader *rd, struct reg_acl_changelog *log)
         for (unsigned n = 0; n < SCANNED_MAX && mvcc_next_version(rd->tx, rows, floor, &v); n++) {
             if (v.number <= rd->state.index &&
                 (kind != REG_ACL_TOKEN || is_listed_token(rd->tx, &v))) {
-                log->versions[log->count++] = (struct acl_version){v.number, v.row.key};
-            }
-            if (log->count == 2 * REG_ACL_CHANGELOG_MAX) {
-                keep_newest(log);
+                add_version(kind == REG_ACL_TOKEN && v.value.len == 0 ? &creations : log, &v);
             }
             tx_mvcc_release(rd->tx, mark);
         }
     }
     keep_newest(log);
+    keep_newest(&creations);
+    for (unsigned i = 0; i < creations.count; i++) {
+        log->versions[log->count++] = creations.versions[i];
+    }
+    qsort(log->versions, log->count, sizeof *log->versions, compare_acl_versions);
 }
 
 /* Returns true if the deletion @change is the expiry of a token. */

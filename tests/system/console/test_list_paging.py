@@ -1,6 +1,8 @@
 """The parameters with which the console continues a key search and selects types of events."""
 
-from tests.system.console.helpers import HISTORY, add_instance, status_of
+import pytest
+
+from tests.system.console.helpers import HISTORY, LARGE_HISTORY, add_instance, status_of
 
 
 def search_pages(server, **options):
@@ -40,3 +42,23 @@ def test_events_are_selected_by_type_before_the_limit_applies(server):
     assert types("type=registered,key&limit=2") == ["key", "registered"]
     assert types("type=health&key=a") == []
     assert status_of(node, "GET", "/v1/x/events?type=key,nothing") == 400
+
+
+def test_plain_id_selects_the_events_of_a_suffixed_instance(server):
+    node = server(config=HISTORY)
+    for service_id in ("web@10.0.0.1", "web@blue"):
+        add_instance(node, service_id)
+    for wanted in ("web", "web@10.0.0.1"):
+        events = node.get(f"/v1/x/events?instance={wanted}")
+        assert [(e["Instance"], e["Count"]) for e in events] == [("web@10.0.0.1", 1)]
+
+
+@pytest.mark.long
+def test_token_creations_do_not_displace_a_policy_change(server):
+    node = server(acl=True, config=LARGE_HISTORY)
+    node.put("/v1/acl/policy", {"Name": "readers"})
+    created = node.get("/v1/x/events?type=acl&limit=1")[0]["Time"]
+    for _ in range(510):
+        node.put("/v1/acl/token", {})
+    events = node.get(f"/v1/x/events?type=acl&to={created}")
+    assert any("readers" in event["Text"] for event in events)

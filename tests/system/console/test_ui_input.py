@@ -42,6 +42,19 @@ def test_enter_and_tab_insert_no_rule(acl_ui, browser):
     acl_ui.assert_no_errors()
 
 
+def test_suggestion_is_not_accepted_at_another_place(acl_ui, browser):
+    rule = 'key "a" { policy = "read" }'
+    open_new_policy(acl_ui, f"\n{rule}")
+    browser.run(f"{EDITOR}.setSelectionRange(0, 0)")
+    browser.type("key")
+    acl_ui.wait_text("keys by prefix", ".hints")
+    browser.key("ArrowDown")
+    acl_ui.wait_element(".hints [aria-selected=true]")
+    browser.run(f"{EDITOR}.setSelectionRange(99, 99)")
+    browser.key("Enter")
+    assert browser.run(f"{EDITOR}.value") == f"key\n{rule}\n"
+
+
 def test_double_click_creates_one_policy_and_an_unknown_rule_is_reported(acl_ui, browser):
     open_new_policy(acl_ui, 'key_prefx "a/" { policy = "read" }')
     acl_ui.wait_button("Create", "enabled", ".detail")
@@ -65,6 +78,24 @@ def test_save_keeps_the_ending_of_each_line(ui, browser):
         assert value_of(ui.server, f"lines-{number}") == value + b"Z"
     ui.server.put("/v1/kv/message", bytes.fromhex("0a03666f6f100d1800"))
     ui.navigate("#/keys/message", "Binary value: 9 bytes.")
+
+
+def test_edited_lines_keep_mixed_endings_and_the_review_shows_them(ui):
+    # The comparison of this many lines exceeds CELLS in diff.js.
+    middle = "".join(f"{n}\r\n" if n % 3 else f"{n}\n" for n in range(2100))
+    for key, before, after in (
+        ("small", "a=1\r\nb=2\n", "a=3\r\nb=4\n"),
+        ("large", f"a=1\r\n{middle}b=2\n", f"a=3\r\n{middle}b=4\n"),
+    ):
+        ui.server.put(f"/v1/kv/{key}", before.encode())
+        open_key(ui, key, before.replace("\r", ""))
+        ui.browser.run(f"""{EDITOR}.value = {json.dumps(after)};
+            {EDITOR}.dispatchEvent(new Event('input'))""")
+        ui.click("Review and save")
+        ui.wait_text("a=3␍", ".diff .added")
+        ui.click("Save")
+        ui.wait_notice("Saved.")
+        assert value_of(ui.server, key) == after.encode()
 
 
 def test_draft_is_not_shown_to_the_next_login(acl_ui, browser):
@@ -134,6 +165,46 @@ def test_deleted_folder_is_restored_as_it_was(ui, label, within):
     ui.assert_no_errors()
 
 
+@pytest.mark.parametrize(("label", "within"), [("Undo", ".notes"), ("Restore the", ".pane")])
+def test_undo_of_a_folder_ignores_the_deletions_of_other_clients(ui, label, within):
+    ui.server.put("/v1/kv/app/earlier", "1")
+    ui.load("#/keys/app/")
+    ui.open_dialog("Delete all")
+    ui.server.delete("/v1/kv/app/earlier")
+    ui.fill("dialog input", "app/")
+    ui.hold_response("DELETE ")
+    ui.click("Delete all", "dialog footer")
+    ui.wait_held()
+    for key in ("later", "created"):
+        ui.server.put(f"/v1/kv/app/{key}", "1")
+    ui.server.delete("/v1/kv/app/later")
+    ui.release_response()
+    ui.wait_text("1 key", ".pane")
+    ui.click(label, within)
+    ui.wait_text("also reverts later changes", "dialog")
+    ui.click("Revert", "dialog footer")
+    ui.wait_notice("Restored 2 keys. Deleted 1 key.")
+    assert ui.server.get("/v1/kv/app/?keys") == ["app/binary", "app/web.json"]
+
+
+def test_late_dialog_does_not_open_in_another_datacenter(ui, browser):
+    ui.load("#/keys/app/")
+    ui.hold_response("x/list/sessions")
+    ui.click("Delete all")
+    ui.wait_held()
+    ui.navigate("#/keys/app/?dc=dc2")
+    ui.release_response()
+    assert not browser.run(f"!!{element('dialog')}")
+
+
+def test_blank_name_is_not_confirmed_by_an_empty_field(ui, browser):
+    ui.server.put("/v1/kv/%20", "1")
+    open_key(ui, " ", "1")
+    ui.open_dialog("Delete")
+    ui.wait_text("Type yes to confirm", "dialog")
+    assert browser.run(f"{element('dialog .main')}.disabled")
+
+
 def test_folder_key_and_open_folder_are_selected(ui, browser):
     ui.server.put("/v1/kv/app/", "of the folder")
     ui.load("#/keys/app/web.json")
@@ -189,16 +260,35 @@ def test_member_with_only_keys_is_not_asked_for_more_rules(acl_ui, browser):
         assert not browser.run(f"!!{element('main .trouble')}"), route
 
 
+def select_snapshot(browser, archive):
+    browser.send("DOM.enable")
+    root = browser.send("DOM.getDocument")["root"]["nodeId"]
+    field = browser.send("DOM.querySelector", nodeId=root, selector="input[type=file]")["nodeId"]
+    browser.send("DOM.setFileInputFiles", files=[str(archive)], nodeId=field)
+
+
+def test_restore_dialog_does_not_replace_another_dialog(ui, browser, tmp_path):
+    archive = tmp_path / "backup.tgz"
+    archive.write_bytes(ui.server.request("GET", "/v1/snapshot").body)
+    ui.load("#/servers")
+    ui.wait_text("Restore snapshot")
+    ui.hold_response("snapshot/dry-run")
+    select_snapshot(browser, archive)
+    ui.wait_held()
+    ui.open_dialog("Search")
+    ui.release_response()
+    ui.wait_notice("backup.tgz was not restored")
+    ui.wait_element("dialog.search")
+
+
 def test_restore_dialog_shows_the_dry_run(acl_ui, browser, tmp_path):
     ui, archive = acl_ui, tmp_path / "backup.tgz"
     archive.write_bytes(ui.server.request("GET", "/v1/snapshot").body)
     later = create_token(ui.server, description="created later")
     ui.log_in()
     ui.navigate("#/servers", "Restore snapshot")
-    browser.send("DOM.enable")
-    root = browser.send("DOM.getDocument")["root"]["nodeId"]
-    field = browser.send("DOM.querySelector", nodeId=root, selector="input[type=file]")["nodeId"]
-    browser.send("DOM.setFileInputFiles", files=[str(archive)], nodeId=field)
+    select_snapshot(browser, archive)
+    ui.wait_text("Their later changes are lost.", "dialog")
     ui.wait_text("Tokens to remove: 1", "dialog")
     ui.wait_text(f"created later ({later['AccessorID']})", "dialog")
     assert later["AccessorID"] in json.dumps(ui.server.get("/v1/acl/tokens"))

@@ -87,6 +87,24 @@ def test_selection_stays_when_rows_are_reordered(ui, browser):
     assert browser.text(".detail h2") == "db-1"
 
 
+def test_default_selection_follows_the_filter_and_a_deregistration(ui):
+    ui.load("#/service/db")
+    ui.wait_text("db-1", ".detail h2")
+    ui.fill("[data-filter]", "db-3")
+    ui.wait_text("db-3", ".detail h2")
+    ui.navigate("#/service/db")
+    ui.wait_text("db-1", ".detail h2")
+    ui.server.put("/v1/catalog/deregister", {"Node": "host-1", "ServiceID": "db-1"})
+    ui.wait_text("db-2", ".detail h2")
+
+
+def test_host_with_a_dns_name_cannot_be_drained(ui):
+    add_cluster_owned(ui.server, "api", "api-1", "api.example")
+    ui.load("#/host/api.example")
+    reason = "Only a host with an IP address can be put into maintenance."
+    ui.wait_button("Maintenance", f"{reason} Select its instances instead.", ".head")
+
+
 def test_page_does_not_start_with_the_state_of_an_earlier_visit(ui, browser):
     ui.load("#/service/mail")
     ui.wait_text("the queue is full")
@@ -188,6 +206,46 @@ def test_one_instance_of_a_merged_event_is_restored(ui, browser):
         nodes = [e["Node"] for e in ui.server.get(f"/v1/catalog/service/{service}")]
         assert nodes == ["host-2", "host-3"]
     ui.assert_no_errors()
+
+
+def open_merged_restore(ui):
+    """Open Restore for the deregistration of db-1 and db-2, of which db-2 has returned."""
+    for number in (1, 2):
+        body = {"Node": f"host-{number}", "ServiceID": f"db-{number}"}
+        ui.server.put("/v1/catalog/deregister", body)
+    register(ui.server, "host-2", "db", 2, "passing")
+    ui.load("#/history?name=db&kind=deregistered")
+    ui.open_dialog("Restore", ".history-events")
+    ui.wait_text("db-1 on host-1", "dialog")
+
+
+def test_restore_selects_nothing_and_notices_another_instance(ui, browser):
+    open_merged_restore(ui)
+    assert browser.run(f"{element('dialog .main')}.disabled")
+    ui.click("db-1 on host-1", "dialog")
+    register(ui.server, "host-1", "db", 1, "passing")
+    register(ui.server, "host-3", "db", 1, "passing")
+    ui.server.put("/v1/catalog/deregister", {"Node": "host-3", "ServiceID": "db-1"})
+    ui.click("Restore", "dialog footer")
+    ui.wait_text("Nothing was changed", "dialog")
+    ui.wait_text("db-1 on host-3", "dialog")
+    assert browser.run(f"{element('dialog .main')}.disabled")
+    assert len(ui.server.get("/v1/catalog/service/db")) == 3
+
+
+def test_restore_with_an_unknown_result_does_not_deny_it(ui, browser):
+    open_merged_restore(ui)
+    ui.click("db-1 on host-1", "dialog")
+    ui.hold_response("x/deregister?dry-run")
+    ui.click("Restore", "dialog footer")
+    ui.wait_held()
+    browser.run("window.releasePreview = release")
+    ui.hold_response("x/deregister")
+    browser.run("releasePreview()")
+    ui.release_response(504)
+    ui.wait_notice("may or may not have been applied")
+    assert "No instance was restored" not in browser.text(".notes")
+    assert len(ui.server.get("/v1/catalog/service/db")) == 3
 
 
 def test_history_of_a_service_has_its_splits(ui, browser):

@@ -118,6 +118,30 @@ class Console:
         self.browser.run(f"{element(selector)}.select()")
         self.browser.type(text)
 
+    def hold_response(self, part):
+        """Delay the next response whose "METHOD URL" contains this text until release_response."""
+        self.browser.run(f"""((send) => {{
+            window.release = null;
+            window.fetch = async (url, options) => {{
+                if (!`${{options.method}} ${{url}}`.includes({json.dumps(part)}))
+                    return send(url, options);
+                window.fetch = send;
+                const response = await send(url, options);
+                await response.clone().blob();
+                return await new Promise((resolve) => (window.release = resolve)) ?? response;
+            }};
+        }})(window.fetch)""")
+
+    def wait_held(self):
+        self.browser.wait("!!window.release")
+
+    def release_response(self, status=None):
+        """Deliver the held response, or else a proxy's response with this status."""
+        self.wait_held()
+        response = f"new Response(null, {{ status: {status} }})" if status else ""
+        self.browser.run(f"release({response})")
+        self.browser.wait_idle()
+
     def assert_no_errors(self):
         errors = self.browser.errors()
         assert not errors, errors
