@@ -95,7 +95,7 @@ void events_find(struct api_req *r, struct api_resource *res)
 }
 
 /* Returns true if @wanted is the ID @stored, with or without its address suffix. */
-static bool instance_matches(struct slice wanted, struct slice stored)
+static bool events_id_matches(struct slice wanted, struct slice stored)
 {
     return slice_eq(wanted, stored) ||
            slice_eq(wanted, shared_id_plain(stored, shared_id_parse(stored).address));
@@ -128,7 +128,7 @@ static void add_event(struct event_scan *scan, struct event *e, const struct reg
     }
     /* The ID of an instance can pass from one service to another. */
     if ((query->service.len == 0 || slice_ieq(query->service, e->service)) &&
-        (query->instance.len == 0 || instance_matches(query->instance, e->instance)) &&
+        (query->instance.len == 0 || events_id_matches(query->instance, e->instance)) &&
         (query->types & 1U << e->type) != 0 && e->ms >= query->from_ms &&
         (query->to_ms == 0 || e->ms <= query->to_ms) &&
         (author_matches(e->author, query->by) || author_matches(by->accessor, query->by))) {

@@ -24,7 +24,7 @@ static void keep_newest(struct reg_acl_changelog *log)
     log->count = MIN(log->count, REG_ACL_CHANGELOG_MAX);
 }
 
-static void add_version(struct reg_acl_changelog *log, const struct mvcc_entry *v)
+static void acl_log_add(struct reg_acl_changelog *log, const struct mvcc_entry *v)
 {
     log->versions[log->count++] = (struct acl_version){v->number, v->row.key};
     if (log->count == 2 * REG_ACL_CHANGELOG_MAX) {
@@ -67,7 +67,7 @@ void reg_acl_changelog(struct reg_reader *rd, struct reg_acl_changelog *log)
         for (unsigned n = 0; n < SCANNED_MAX && mvcc_next_version(rd->tx, rows, floor, &v); n++) {
             if (v.number <= rd->state.index &&
                 (kind != REG_ACL_TOKEN || is_listed_token(rd->tx, &v))) {
-                add_version(kind == REG_ACL_TOKEN && v.value.len == 0 ? &creations : log, &v);
+                acl_log_add(kind == REG_ACL_TOKEN && v.value.len == 0 ? &creations : log, &v);
             }
             tx_mvcc_release(rd->tx, mark);
         }
