@@ -230,7 +230,7 @@ static void status_check_split(void *arg, struct slice service, const struct reg
         problem_report(FROM_STORE, CONDITION_SPLIT_OUTAGE, service, "%.*s",
                        SLICE_ARGS(buf_slice(&text)));
     } else {
-        if (split_state_of_service(check->reader, &split, service, check->imports, &state)) {
+        if (split_state_of_service(check->reader, &split, service, check->imports, false, &state)) {
             (void)split_state_describe_problem(&text, &split, &state); /* else it adds nothing */
         }
         split_add_lookups_problem(&text, check->reader, &split, service);
