@@ -248,7 +248,10 @@ static bool cache_add(struct backend_cache *cache,
         ((has_same_routes && !old->has_restrictions) ||
          old->routes_hash == service_routes_hash(reader, name))) {
         (void)atomic_fetch_add(&old->refs, 1); /* the previous count does not matter */
-    } else if ((service = service_read(reader, name)) == NULL) {
+    } else {
+        service = service_read(reader, name);
+    }
+    if (service == NULL) {
         return false;
     }
     cache->services[cache->n_services++] = service;

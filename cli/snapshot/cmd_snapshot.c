@@ -295,7 +295,7 @@ static void restore_send_file(struct upload *u, struct cli_request *q)
 {
     const struct http_transfer transfer = {
         .next = next_piece, .size = u->size, .idle = on_idle, .arg = u};
-    if (u->sent > 0 && fseek(u->file, 0, SEEK_SET) != 0) { /* after a dry run */
+    if (fseek(u->file, 0, SEEK_SET) != 0) { /* after a dry run */
         u->sys = errno;
         return;
     }
@@ -515,14 +515,12 @@ static bool restore_would_crash_consul(struct upload *u)
     struct errmsg e;
     char bytes[BUFSIZ];
     uint64_t rows;
-    int rc = reader != NULL ? 0 : E_NOMEM;
-    rewind(u->file);
+    int rc = reader != NULL && fseek(u->file, 0, SEEK_SET) == 0 ? 0 : E_IO;
     for (size_t n; rc == 0 && (n = fread(bytes, 1, sizeof bytes, u->file)) > 0;) {
         rc = archive_reader_feed(reader, slice_of(bytes, n), &e);
     }
     const bool is_own = rc == 0 && archive_reader_end(reader, &meta, &rows, &e) == 0;
     archive_reader_free(reader);
-    rewind(u->file);
     return is_own;
 }
 
