@@ -505,7 +505,7 @@ static int print_dry_run(struct cli_call *call, const json_t *report)
  * store the file, crash, and fail at each later start. */
 static bool restore_would_crash_consul(struct upload *u)
 {
-    struct cli_request *q = cli_get(u->call, "/v1/status/ready"); /* only Rollcall has it */
+    struct cli_request *q = cli_request(u->call, "GET", "/v1/status/ready"); /* Consul lacks it */
     q->any_status = q->is_auxiliary = true;
     if (u->file == NULL || !cli_try(q) || q->response.status != 404) {
         return false;
