@@ -38,6 +38,7 @@ def service(name, owner="", routes=0, unavailable=0, **counts):
         **{f'rollcall_service_instances{{{labels},state="{s}"}}': counts.get(s, 0) for s in STATES},
         f"rollcall_service_routes{{{labels}}}": routes,
         f"rollcall_service_unavailable{{{labels}}}": unavailable,
+        f"rollcall_service_last_resort{{{labels}}}": 0,
         f'rollcall_service_info{{{labels},owner="{owner}"}}': 1,
     }
 
