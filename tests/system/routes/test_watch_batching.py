@@ -143,7 +143,8 @@ def test_route_that_arrives_after_a_configuration_is_not_taken_as_applied(node, 
     """Otherwise its rejection would leave no previous routes, and stop the updates of instances."""
 
     def publish_before_the_list(text):
-        if ":7001" in text and "/bad" not in text:
+        is_repeated = proxy.renderings > 0 and not text  # the server omits an equal configuration
+        if is_repeated or (":7001" in text and "/bad" not in text):
             proxy.renderings += 1
             if proxy.renderings == 2:  # the request after the pause for new routes
                 publish(node, "/bad", "other")
