@@ -10,13 +10,15 @@ from tests.system.xds.streams import register, register_many
 
 pytestmark = [pytest.mark.ci, pytest.mark.release]
 
-INSTANCES = 2000  # an assignment has 100 kB
+INSTANCES = 4200  # an assignment has 100 kB
 
 
 def change(node, witness, number):
     """Register a further instance, and wait for its assignment without decoding it."""
-    register(node, INSTANCES + number)
-    while f"10.0.0.1:{INSTANCES + number}".encode() not in witness.receive().encoded:
+    port = INSTANCES + number
+    register(node, port)
+    address = b"10.0.0.1\x18" + bytes([port & 0x7F | 0x80, port >> 7])  # field 3 is a varint
+    while address not in witness.receive().encoded:
         pass
 
 
