@@ -27,6 +27,7 @@ static const char *const ids[] = {"00000000-0000-0000-0000-00000000000a",
                                   "00000000-0000-0000-0000-00000000000b",
                                   "00000000-0000-0000-0000-00000000000c"};
 static const char *const names[] = {"a", "b", "c"};
+static const char *const addresses[] = {"10.0.0.1", "10.0.0.2", "10.0.0.3"};
 
 static struct world {
     struct test_store store;
@@ -107,7 +108,7 @@ static struct reconciler *reconciler(int i, const struct config *c)
     const struct reconciler_options o = {
         .config = c,
         .node_id = ids[i],
-        .address = "10.0.0.1",
+        .address = addresses[i],
         .store = w.store.reg,
         .proposer = &w.proposer,
         .cluster = &w.cluster,

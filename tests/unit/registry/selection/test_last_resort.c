@@ -185,6 +185,7 @@ static void a_timeout_late_in_an_outage_starts_the_hour(void **unused)
 {
     (void)unused;
     fail_after_passing("a", ERROR);
+    fail_after_passing("b", ERROR);
     wait_minutes(70);
     report("a", "http", "critical", TIMEOUT);
     wait_minutes(1);
