@@ -27,7 +27,12 @@ static int setup(void **unused)
 {
     (void)unused;
     now_ms = 1800000000000;
+    store = (struct test_store){.told_ns = 0}; /* the previous test has advanced it */
     test_store_open(&store);
+    struct buf first = BUF_INIT; /* the log clock starts at the date of the first entry */
+    gc_command_noop(&first);
+    (void)test_store_apply(&store, &first, now_ms * 1000000);
+    buf_fini(&first);
     (void)test_node(&store, "n", "10.0.0.1");
     (void)test_service(&store, "n", "a", "web", "10.1.0.1", 80, NULL, NULL);
     (void)test_service(&store, "n", "b", "web", "10.1.0.2", 80, NULL, NULL);
