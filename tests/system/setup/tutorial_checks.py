@@ -61,6 +61,7 @@ FILTERED = {
     "GET /v1/x/overview": '"Services":0,"Instances":0',
     "GET /v1/x/tape": '"Critical":[0,',
     "POST /v1/internal/acl/authorize": '"Allow":false',
+    "PUT /v1/x/impact": '{"Services":[],"Backups":[],"Refusal":""}',
 }
 PRIVATE_WORDS = ["private-", "registry-4", "10.0.0.4", "edge-1", "app-web", "rollcall setup"]
 
