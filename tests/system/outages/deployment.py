@@ -180,6 +180,18 @@ class Deployment:
         """Wait until each program passes, is in DNS, and has responded through the gateway."""
         for program in programs:
             self.wait_reached(program)
+        for service in {program.service for program in programs}:
+            self.wait_routed(service)
+
+    def wait_routed(self, service):
+        """nginx's previous workers lack a new route, and accept requests for another 100 ms."""
+        results = []
+
+        def is_routed():
+            results.append(self.gateway.responder(service))
+            return len(results) >= 8 and "status 404" not in results[-8:]
+
+        until("the route in all workers", is_routed, interval_s=0.05)
 
     def wait_reached(self, program):
         service, name = program.service, program.name
