@@ -1,4 +1,4 @@
-/* The kind of a check's failure, and what the catalog remembers of it.
+/* The kind of a check's failure, and the record of it in the catalog.
  *
  * The kind is derived from the output, whose texts equal Consul's, so that a result means the same
  * on every path to the store. A critical check that has passed earlier stores its worst failure
